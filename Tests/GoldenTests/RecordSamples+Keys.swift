@@ -224,11 +224,11 @@ extension RecordSamples {
 
     func schedules() throws -> [EncodedSample] {
         let rules: [(String, JobSchedule)] = [
-            ("cron", JobSchedule(.cron("* * * * *"))),
+            ("cron", JobSchedule(.cron(["* * * * *"]))),
             (
                 "calendar",
                 JobSchedule(
-                    .calendar("Mon..Fri *-*-* 09:00"), zone: "Europe/Berlin", gap: .skip,
+                    .calendar(["Mon..Fri *-*-* 09:00"]), zone: "Europe/Berlin", gap: .skip,
                     repeated: .both, jitter: .seconds(30),
                     dailyWindow: .init(startSecond: 3600, endSecond: 7200),
                     until: self.time(1),

@@ -25,6 +25,8 @@ package struct JobsFile: Sendable {
     package var jobs: [Definition]
     /// Warnings about settings that are valid but may be unintended.
     package var warnings: [Diagnostic]
+    /// The file of each template that has the field `instances`.
+    package var countedTemplates: [Key: String] = [:]
 
     /// Finds scheduled jobs whose next tick is due before a typical run would finish.
     ///
@@ -63,7 +65,9 @@ package struct JobsFile: Sendable {
         var diagnostics = DiagnosticCollector(file: file)
         var parser = JobsFileParser()
         parser.parse(bytes, &diagnostics)
-        let result = Self(file: file, jobs: parser.jobs, warnings: parser.warnings)
+        let result = Self(
+            file: file, jobs: parser.jobs, warnings: parser.warnings,
+            countedTemplates: parser.countedTemplates)
         result.report(result.dependencyGraph.problems, to: &diagnostics)
         let errors = diagnostics.sortedErrors()
         guard errors.isEmpty else {

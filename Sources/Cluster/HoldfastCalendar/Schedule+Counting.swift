@@ -7,8 +7,8 @@ package import HoldfastCore
 extension Schedule {
     /// Returns the number of ticks after `start`, up to and including `end`.
     ///
-    /// - Complexity: Linear in the months between the instants for a pattern, or in the days for an
-    ///   interval with `between`. Counting stops at the year 2200.
+    /// - Complexity: Linear in the months between the instants for a pattern, or in the days for several
+    ///   patterns or an interval with `between`. Counting stops at the year 2200.
     package func count(after start: WallTime, through end: WallTime) -> Int64 {
         let first = max(start.milliseconds, Self.horizonSeconds.lowerBound * 1_000 - 1)
         let last = min(
@@ -21,11 +21,44 @@ extension Schedule {
             return self.openRanges(of: between, after: first, through: last).reduce(0) {
                 $0 + interval.count(after: $1.lowerBound, through: $1.upperBound)
             }
-        case .pattern(let pattern):
+        case .patterns(let patterns):
             let from = first.floorQuotient(by: 1_000) + 1
             let to = last.floorQuotient(by: 1_000)
-            return self.zoned(pattern).count(atOrAfter: from, through: to, within: self.between)
+            return self.count(patterns.map(self.zoned), atOrAfter: from, through: to)
         }
+    }
+
+    /// Returns the number of ticks from `start` through `end`, both in seconds since 1970.
+    private func count(
+        _ patterns: [ZonedCalendarPattern], atOrAfter start: Int64, through end: Int64
+    ) -> Int64 {
+        var counter = CalendarUnionCounter(patterns.map(\.pattern), within: self.between)
+        var count: Int64 = 0
+        var cursor = start
+        while cursor <= end {
+            let period = self.zone.period(at: cursor)
+            let local = period.local(at: cursor)
+            // The patterns can have different policies for a repeated hour.
+            let ranges = patterns.map { pattern in
+                let (lowerBound, upperBound) = pattern.localTimeBounds(of: period)
+                let first = max(local, lowerBound)
+                let last = min(
+                    period.end > end ? period.local(at: end + 1) : upperBound, upperBound)
+                return first..<max(first, last)
+            }
+            count += counter.count(in: ranges)
+            if cursor == period.start,
+                patterns.contains(where: { $0.shiftedTime(into: period) != nil })
+            {
+                let next = LocalTime(seconds: local.seconds + 1)
+                let isMatch = patterns.contains {
+                    $0.pattern.next(atOrAfter: local, before: next) != nil
+                }
+                if !isMatch, self.between?.contains(local) ?? true { count += 1 }
+            }
+            cursor = period.end
+        }
+        return count
     }
 
     /// Returns the ranges of time in which the daily window is open, in milliseconds since 1970.
@@ -50,32 +83,6 @@ extension Schedule {
             cursor = close
         }
         return result
-    }
-}
-
-extension ZonedCalendarPattern {
-    /// Returns the number of ticks from `start` through `end`, both in seconds since 1970.
-    fileprivate func count(
-        atOrAfter start: Int64, through end: Int64, within window: DailyWindow?
-    ) -> Int64 {
-        var count: Int64 = 0
-        var cursor = start
-        while cursor <= end {
-            let period = self.zone.period(at: cursor)
-            let (lowerBound, upperBound) = self.localTimeBounds(of: period)
-            let first = max(period.local(at: cursor), lowerBound)
-            let last = min(period.end > end ? period.local(at: end + 1) : upperBound, upperBound)
-            count += self.pattern.count(atOrAfter: first, before: last, within: window)
-            if cursor == period.start, self.shiftedTime(into: period) != nil {
-                let local = period.local(at: cursor)
-                let next = LocalTime(seconds: local.seconds + 1)
-                let matchesPattern =
-                    self.pattern.count(atOrAfter: local, before: next, within: nil) > 0
-                if !matchesPattern, window?.contains(local) ?? true { count += 1 }
-            }
-            cursor = period.end
-        }
-        return count
     }
 }
 

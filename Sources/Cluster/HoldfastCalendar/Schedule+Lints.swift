@@ -19,9 +19,10 @@ extension Schedule {
         let second = tick.milliseconds.floorQuotient(by: 1_000)
         let period = self.zone.period(at: second)
         let local = period.local(at: second)
-        if case .pattern(let pattern) = self.rule, second == period.start,
-            pattern.next(atOrAfter: local, before: LocalTime(seconds: local.seconds + 1)) == nil,
-            let from = self.zoned(pattern).shiftedTime(into: period)
+        let next = LocalTime(seconds: local.seconds + 1)
+        if second == period.start,
+            self.patterns.allSatisfy({ $0.next(atOrAfter: local, before: next) == nil }),
+            let from = self.patterns.compactMap({ self.zoned($0).shiftedTime(into: period) }).first
         {
             return .shifted(from: from)
         }
@@ -57,15 +58,14 @@ extension Schedule {
                         + (self.between == nil ? "" : " within 'between'"))
             ]
         }
-        guard case .pattern(let pattern) = self.rule, !pattern.hasWildcardTime else { return [] }
-        let zoned = self.zoned(pattern)
+        let fixed = self.patterns.filter { !$0.hasWildcardTime }.map(self.zoned)
         let first = now.milliseconds.floorQuotient(by: 1_000)
         var lints: [ScheduleLint] = []
         var period = self.zone.period(at: first)
         let last = self.until.map { $0.milliseconds.floorQuotient(by: 1_000) + 1 } ?? .max
         while period.end < min(first + 2 * 366 * 86_400, Self.horizonSeconds.upperBound, last) {
             period = self.zone.period(at: period.end)
-            lints += self.dstLint(zoned, at: period).map { [$0] } ?? []
+            lints += fixed.compactMap { self.dstLint($0, at: period) }
         }
         // Report each kind of lint only once.
         return lints.enumerated().filter { index, lint in

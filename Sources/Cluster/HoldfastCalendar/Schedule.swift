@@ -8,8 +8,11 @@ package import HoldfastCore
 /// Hosts with the same schedule and time zone rules compute the same ticks.
 package struct Schedule: Hashable, Sendable {
     package enum Rule: Hashable, Sendable {
-        case pattern(CalendarPattern)
+        /// The times that match any of the patterns.
+        case patterns([CalendarPattern])
         case interval(IntervalScheduleRule)
+
+        package static func pattern(_ pattern: CalendarPattern) -> Self { .patterns([pattern]) }
     }
 
     /// The range in which ticks can occur, in seconds since 1970.
@@ -96,9 +99,11 @@ package struct Schedule: Hashable, Sendable {
         switch self.rule {
         case .interval(let interval):
             return interval.next(after: WallTime(milliseconds: milliseconds))?.milliseconds
-        case .pattern(let pattern):
+        case .patterns(let patterns):
             let second = milliseconds.floorQuotient(by: 1_000) + 1
-            return self.zoned(pattern).next(atOrAfter: second).map { $0 * 1_000 }
+            return patterns.lazy.compactMap { self.zoned($0).next(atOrAfter: second) }.min().map {
+                $0 * 1_000
+            }
         }
     }
 
@@ -106,10 +111,17 @@ package struct Schedule: Hashable, Sendable {
         switch self.rule {
         case .interval(let interval):
             return interval.previous(before: WallTime(milliseconds: milliseconds))?.milliseconds
-        case .pattern(let pattern):
+        case .patterns(let patterns):
             let second = (milliseconds - 1).floorQuotient(by: 1_000) + 1
-            return self.zoned(pattern).previous(before: second).map { $0 * 1_000 }
+            return patterns.lazy.compactMap { self.zoned($0).previous(before: second) }.max().map {
+                $0 * 1_000
+            }
         }
+    }
+
+    /// The calendar patterns of the rule, of which an interval has none.
+    var patterns: [CalendarPattern] {
+        if case .patterns(let patterns) = self.rule { patterns } else { [] }
     }
 
     func zoned(_ pattern: CalendarPattern) -> ZonedCalendarPattern {

@@ -66,7 +66,9 @@ package enum SessionChange: Hashable, Sendable {
             // S2 °: a close is final, regardless of its reason.
             // mutant s2ClosedIsFinal: true
             guard record.isOpen else { return .keep(.already) }
-            return .write(SessionRecord(epoch: epoch, nonce: nonce, phase: .closed(reason)))
+            var closed = SessionRecord(epoch: epoch, nonce: nonce, phase: .closed(reason))
+            closed.formerLabels = record.labels
+            return .write(closed)
         }
     }
 

@@ -1,7 +1,7 @@
 package import HoldfastCore
 
 extension SessionRecord {
-    private static let format: UInt8 = 3
+    private static let format: UInt8 = 4
 
     /// The encoded session record: a format version, followed by the fields in order.
     package var bytes: [UInt8] {
@@ -9,13 +9,13 @@ extension SessionRecord {
         out.write(Self.format)
         out.write(self.epoch)
         out.write(self.nonce)
+        out.write(list: self.labels) {
+            $0.write($1.name)
+            $0.write($1.value)
+        }
         switch self.phase {
         case .open(let details):
             out.write(UInt8(1))
-            out.write(list: details.labels) {
-                $0.write($1.name)
-                $0.write($1.value)
-            }
             out.write(details.address)
             out.write(details.leaseDuration)
             out.write(details.release)
@@ -36,14 +36,14 @@ extension SessionRecord {
         guard try input.byte() == Self.format else { throw .unknown }
         let epoch: Epoch = try input.counter()
         let nonce = try input.identifier()
+        let labels = try input.list(limit: Limits.labelCount) { (r) throws(WireFormatError) in
+            SessionLabel(
+                name: try r.text(limit: Limits.textBytes),
+                value: try r.text(limit: Limits.textBytes))
+        }
         let phase: Phase
         switch try input.byte() {
         case 1:
-            let labels = try input.list(limit: Limits.labelCount) { (r) throws(WireFormatError) in
-                SessionLabel(
-                    name: try r.text(limit: Limits.textBytes),
-                    value: try r.text(limit: Limits.textBytes))
-            }
             phase = .open(
                 SessionHostMetadata(
                     labels: labels, address: try input.text(limit: Limits.textBytes),
@@ -55,5 +55,6 @@ extension SessionRecord {
         }
         try input.finish()
         self.init(epoch: epoch, nonce: nonce, phase: phase)
+        if !self.isOpen { self.formerLabels = labels }
     }
 }

@@ -12,6 +12,11 @@ package struct SessionRecord: Hashable, Sendable {
     /// same name (S12).
     package var nonce: Nonce
     package var phase: Phase
+    /// The labels that the host had when its session was closed.
+    var formerLabels: [SessionLabel] = []
+
+    /// The host's last known labels, in sorted order.
+    package var labels: [SessionLabel] { self.details?.labels ?? self.formerLabels }
 
     package init(epoch: Epoch, nonce: Nonce, phase: Phase) {
         self.epoch = epoch

@@ -36,7 +36,7 @@ struct ScheduleParserTests {
                      overlap: {queue: 2, max_age: 1h}, on_lost: {retry: 2},
                      retries: {count: 3, delay: 1s, max_delay: 1m}, timeout: 2h, history_limit: 50, late_after: 5m}
             """)
-        var expected = JobSchedule(.cron("30 10 * * *"), zone: "Europe/Berlin")
+        var expected = JobSchedule(.cron(["30 10 * * *"]), zone: "Europe/Berlin")
         expected.gap = .skip
         expected.repeated = .last
         expected.jitter = .seconds(30)
@@ -226,8 +226,6 @@ struct ScheduleParserTests {
             ("{cron: \"30 2 * * *\", timezone: Europe/Berlin}", "does not exist in Europe/Berlin"),
             ("{every: 1m, timeout: 2m}", "if the run is still active"),
             ("{cron: \"@daily\", until: 2020-01-01}", "never fires again"),
-            ("{cron: \"* 30 2 * * *\"}", "f:5:23: 'cron': the first of six"),
-            ("{cron: \"30 2 * * * *\"}", "(did you mean 30 2 * * *?)"),
             ("{cron: \"0 4 1 * Mon\"}", "f:5:27: 'cron': both the day of the month and"),
             ("{cron: \"0 */7 * * *\"}", "a step of 7 does not divide 24"),
             (

@@ -239,20 +239,6 @@ struct CronParserTests {
                         + "the job runs when either one matches"
                 ]
             ),
-            (
-                "* 30 2 * * *",
-                [
-                    "0: the first of six fields is seconds, so the job runs every "
-                        + "second of each matching minute (30 2 * * *)"
-                ]
-            ),
-            (
-                "30 2 * * * *",
-                [
-                    "0: the first of six fields is seconds, so the job runs every "
-                        + "hour, at minute 2 and second 30 (30 2 * * *)"
-                ]
-            ),
             ("0 */5 * * * *", []),
             ("0 30 2 * * *", []),
             ("*/10 * * * * *", []),

@@ -287,7 +287,7 @@ struct AlertControllerTests {
     mutating func pause() {
         let start = WallTime(milliseconds: 1_000_000)
         self.voters.declare(self.job) {
-            ($0.schedule, $0.alertHooks.expectedEvery) = (.init(.cron("0 0 1 1 *")), .seconds(20))
+            ($0.schedule, $0.alertHooks.expectedEvery) = (.init(.cron(["0 0 1 1 *"])), .seconds(20))
         }
         self.voters.change(self.job) {
             $0.schedule = ScheduleState(since: start)

@@ -59,7 +59,7 @@ struct HostFailureTests {
     private static func scheduled(retries: UInt32 = 0) -> Job {
         Job {
             $0.schedule = JobSchedule(
-                .cron("@daily"), retries: RetryPolicy(count: retries), historyLimit: 100)
+                .cron(["@daily"]), retries: RetryPolicy(count: retries), historyLimit: 100)
         }
     }
 

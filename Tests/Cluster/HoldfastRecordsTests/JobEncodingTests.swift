@@ -33,7 +33,7 @@ struct JobEncodingTests {
             ({ $0.onQuorumLoss = .kill }, [14, 1, 3]),
             ({ $0.logs.fileCount = 100 }, [18, 4, 100, 0, 0, 0]),
             ({ $0.orphanPolicy = .wait }, [19, 1, 2]),
-            ({ $0.schedule = JobSchedule(.cron("c")) }, [20, 4, 1, 1, 0x63, 0]),
+            ({ $0.schedule = JobSchedule(.cron(["c"])) }, [20, 5, 1, 1, 1, 0x63, 0]),
             ({ $0.attributes = [.umask: 0o27] }, [21, 7, 1, 4, 0o27, 0, 0, 0, 0]),
             ({ $0.alertHooks.onFailure = ["a"] }, [23, 3, 1, 1, 0x61]),
             ({ $0.port = JobPort(.port(80, to: nil)) }, [26, 5, 80, 0, 0, 0, 0]),

@@ -20,7 +20,7 @@ struct KeyAlertTests {
         _ outcomes: [TickOutcome], _ change: (inout KeyRecord) -> Void = { _ in }
     ) -> KeyRecord {
         Fixture.defined {
-            $0.job?.spec.schedule = JobSchedule(.cron("* * * * *"))
+            $0.job?.spec.schedule = JobSchedule(.cron(["* * * * *"]))
             $0.schedule = ScheduleState(since: Fixture.time(0))
             $0.schedule?.outcomes = outcomes
             change(&$0)

@@ -54,7 +54,7 @@ struct KeyRecordChangeTests {
         }
         var spec = Fixture.other
         spec.user = after
-        if isScheduled { spec.schedule = JobSchedule(.cron("30 2 * * *")) }
+        if isScheduled { spec.schedule = JobSchedule(.cron(["30 2 * * *"])) }
         let change: KeyRecordChange =
             isScheduled
             ? .schedule(.declare(spec, request: Self.request, at: Fixture.time(500)))

@@ -240,7 +240,7 @@ struct LockChangeTests {
             .run(Fixture.spec, request: Fixture.nonce(9)),
             .schedule(
                 .declare(
-                    JobSpec(command: ["/bin/one"], schedule: JobSchedule(.cron("* * * * *"))),
+                    JobSpec(command: ["/bin/one"], schedule: JobSchedule(.cron(["* * * * *"]))),
                     request: Fixture.nonce(9), at: WallTime(milliseconds: 1))),
         ] {
             #expect(change.apply(to: locked, counter: 8) { _ in false } == .keep(.locked))

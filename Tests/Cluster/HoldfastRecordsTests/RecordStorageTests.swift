@@ -78,7 +78,7 @@ struct RecordStorageTests {
     @Test("Calendars that share storage keep the ticks and the jitter of their own keys")
     func sharedCalendars() throws {
         for rule in ["H H * * *", "0 3 * * *"] {
-            let schedule = JobSchedule(.cron(rule), jitter: .seconds(600))
+            let schedule = JobSchedule(.cron([rule]), jitter: .seconds(600))
             let first = try TickCalendar(schedule, key: try Key("one"), zone: .utc)
             let second = try TickCalendar(schedule, key: try Key("two"), zone: .utc)
             var shared = second

@@ -97,7 +97,7 @@ struct ScheduleChangeTests {
         keep: UInt32 = 20, at now: Int64 = 1000
     ) -> TestRegister {
         var key = TestRegister()
-        var schedule = JobSchedule(.cron("* * * * *"), historyLimit: keep)
+        var schedule = JobSchedule(.cron(["* * * * *"]), historyLimit: keep)
         schedule.overlap = overlap
         schedule.onLost = onLost
         schedule.retries = retries
@@ -193,11 +193,11 @@ struct ScheduleChangeTests {
         #expect(key.state.decidedThrough == Fixture.time(5000))
         key.decide([6000])
         key.end(.exited(code: 0), at: 6100)
-        key.define(JobSchedule(.cron("*/2 * * * *")), at: 9000)
+        key.define(JobSchedule(.cron(["*/2 * * * *"])), at: 9000)
         #expect(key.state.decidedThrough == Fixture.time(9000))
         #expect(Self.outcomes(key).last == "redeclared")
         // If a host with a slow clock makes the edit, the decided ticks stay decided.
-        key.define(JobSchedule(.cron("*/3 * * * *")), at: 2000)
+        key.define(JobSchedule(.cron(["*/3 * * * *"])), at: 2000)
         #expect(key.state.decidedThrough == Fixture.time(9000))
     }
 
@@ -209,7 +209,7 @@ struct ScheduleChangeTests {
         key.apply(
             .schedule(
                 .declare(
-                    JobSpec(command: ["/bin/two"], schedule: JobSchedule(.cron("* * * * *"))),
+                    JobSpec(command: ["/bin/two"], schedule: JobSchedule(.cron(["* * * * *"]))),
                     request: Fixture.nonce(55), at: Fixture.time(9000))))
         #expect(key.state.decidedThrough == Fixture.time(2000))
         #expect(key.record?.holder?.generation == key.record?.job?.generation)
@@ -224,7 +224,7 @@ struct ScheduleChangeTests {
         key.decide([9000])
         key.end(.exited(code: 0), at: 9100)
         key.apply(.remove(request: Fixture.nonce(2)))
-        key.define(JobSchedule(.cron("* * * * *")), at: 4000)
+        key.define(JobSchedule(.cron(["* * * * *"])), at: 4000)
         #expect(key.state.decidedThrough == Fixture.time(4000))
     }
 
@@ -279,7 +279,7 @@ struct ScheduleChangeTests {
     @Test("Jitter does not count toward the age of a queued tick")
     func queuedWithJitter() {
         var key = TestRegister()
-        var schedule = JobSchedule(.cron("* * * * *"), jitter: .seconds(5))
+        var schedule = JobSchedule(.cron(["* * * * *"]), jitter: .seconds(5))
         schedule.overlap = .queue(count: 2, maximumAge: .seconds(3))
         key.define(schedule, at: 1000)
         key.decide([2000])
@@ -316,7 +316,7 @@ struct ScheduleChangeTests {
         if hasStarted { key.start(at: 2050) }
         key.apply(.remove(request: Fixture.nonce(2)))
         // A new definition does not revive the run.
-        key.define(JobSchedule(.cron("* * * * *")), at: 2100)
+        key.define(JobSchedule(.cron(["* * * * *"])), at: 2100)
         #expect(key.record?.shouldRun == false)
         key.end(hasStarted ? .exited(code: 143) : .neverStarted, .stopped, at: 2200)
         #expect(
@@ -743,7 +743,7 @@ struct ScheduleChangeTests {
         #expect(key.record?.shouldRun == true)
         #expect(key.claim(at: 3600) == nil)
         // Restore the schedule. The current run belongs to no tick, but it still causes an overlap.
-        key.define(JobSchedule(.cron("* * * * *")), at: 4000)
+        key.define(JobSchedule(.cron(["* * * * *"])), at: 4000)
         key.decide([5000], by: Self.b)
         #expect(Self.outcomes(key).last == "5000 skipped overlap")
         key.end(.exited(code: 0), .stopped, at: 5500)

@@ -33,7 +33,7 @@ struct TickCalendarTests {
 
     @Test("A tick is not due before its time")
     func notDueEarly() throws {
-        let minutes = JobSchedule(.cron("* * * * *"))
+        let minutes = JobSchedule(.cron(["* * * * *"]))
         #expect(try Self.plan(minutes, decided: 60, at: 119) == nil)
         let plan = try #require(try Self.plan(minutes, decided: 60, at: 120))
         #expect(plan.due == [Fixture.time(120_000)])
@@ -51,7 +51,7 @@ struct TickCalendarTests {
 
     @Test("'missed: none' skips a tick that is later than a failover could explain")
     func missedNone() throws {
-        let hourly = JobSchedule(.cron("0 * * * *"))
+        let hourly = JobSchedule(.cron(["0 * * * *"]))
         let plan = try #require(try Self.plan(hourly, decided: 0, at: 3600 + 31))
         #expect(plan.due.isEmpty)
         #expect(plan.missed.map(\.count) == [1])
@@ -62,7 +62,7 @@ struct TickCalendarTests {
 
     @Test("'missed: once' runs the newest tick if it is recent enough")
     func missedOnce() throws {
-        var hourly = JobSchedule(.cron("0 * * * *"))
+        var hourly = JobSchedule(.cron(["0 * * * *"]))
         hourly.missed = MissedTickPolicy(run: .once, within: .seconds(1800))
         let near = try #require(try Self.plan(hourly, decided: 0, at: 5 * 3600 + 1800))
         #expect(near.due == [Fixture.time(5 * 3_600_000)])
@@ -74,7 +74,7 @@ struct TickCalendarTests {
 
     @Test("'missed: all' runs the newest ticks, up to its limit")
     func missedAll() throws {
-        var hourly = JobSchedule(.cron("0 * * * *"))
+        var hourly = JobSchedule(.cron(["0 * * * *"]))
         hourly.missed = MissedTickPolicy(run: .all, within: .seconds(86_400), maximumCount: 3)
         let plan = try #require(try Self.plan(hourly, decided: 0, at: 5 * 3600 + 7))
         #expect(plan.due == [3, 4, 5].map { Fixture.time($0 * 3_600_000) })
@@ -123,7 +123,7 @@ struct TickCalendarTests {
 
     @Test("Jitter delays the run without changing the time of the tick")
     func jitter() throws {
-        var minutes = JobSchedule(.cron("* * * * *"))
+        var minutes = JobSchedule(.cron(["* * * * *"]))
         minutes.jitter = .seconds(30)
         let calendar = try Self.calendar(minutes)
         let delay = calendar.delay.wholeNanoseconds / 1_000_000
@@ -173,7 +173,7 @@ struct TickCalendarTests {
 
     @Test("A tick that jitter delays into a pause is missed because of the pause")
     func jitterIntoPause() throws {
-        var hourly = JobSchedule(.cron("0 * * * *"))
+        var hourly = JobSchedule(.cron(["0 * * * *"]))
         hourly.jitter = .seconds(1800)
         let calendar = try Self.calendar(hourly)
         let delay = calendar.delay.wholeNanoseconds / 1_000_000

@@ -174,7 +174,8 @@ struct SystemdImportTests {
         "A timer never turns into a job that runs at other times without a warning",
         arguments: [
             ("OnBootSec=5min\nOnUnitActiveSec=1h", 1, 0), ("OnCalendar=daily UTC", 1, 0),
-            ("OnUnitInactiveSec=1h", 1, 1), ("OnCalendar=daily\nOnCalendar=Sat 12:00", 2, 2),
+            ("OnUnitInactiveSec=1h", 1, 1), ("OnCalendar=daily\nOnCalendar=Sat 12:00", 1, 0),
+            ("OnCalendar=daily\nOnUnitActiveSec=1h", 2, 2),
             ("OnCalendar=never", 0, 1), ("OnUnitActiveSec=soon", 0, 1), ("", 0, 1),
         ])
     func triggers(timer: String, jobCount: Int, warnings: Int) throws {

@@ -584,6 +584,8 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c9AtMostOnceJobStays
     /// A drained host stops a service that no other host can run.
     case c9FitsElsewhere
+    /// A drained host takes no new work, even if the other hosts that could do it are down.
+    case c9DrainedHostIsLastResort
 
     /// A host frees a key that it will not launch before the guard has revoked the token.
     case c8RevokedBeforeFree
@@ -632,10 +634,12 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c30JobCannotDenyItsStart
     /// A job starts regardless of its dependencies.
     case c17StartWaits
-    /// The success of an earlier definition satisfies a dependency.
+    /// The success of a dependency's earlier definition lets a dependent change.
     case c17PresentDefinition
     /// A dependency that has succeeded is unmet again after a run that does not succeed.
     case c17SuccessIsKept
+    /// A tick runs after any success of a scheduled dependency, even if its latest tick has failed.
+    case c17TickWaitsForLatest
     /// A dependent starts only at the next periodic reconciliation.
     case c17DependentsAreWoken
     /// A drain stops a service before its dependents.

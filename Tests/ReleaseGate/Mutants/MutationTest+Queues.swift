@@ -194,7 +194,7 @@ extension MutationTest {
         var (controller, index) = (QueueController(), TaskIndex())
         index.update(second, before: nil, task) { records[$0] }
         let state = QueueController.CachedState(
-            tasks: [Self.key: index], hosts: [], configuration: nil,
+            tasks: [Self.key: index], hosts: { _ in [] }, configuration: nil,
             entry: { QueuedTaskID($0).flatMap { records[$0.id] } }, key: { _ in KeyRecord() })
         return controller.operations(state, at: now).compactMap {
             guard case .changeEntry(_, .put(let put), _) = $0.request else { return nil }
@@ -262,7 +262,7 @@ private struct RateLimitedQueueHarness {
         if let key = TaskAttempt.key(of: 1, in: MutationTest.key) { records[key] = self.slot }
         var state = QueueController.CachedState(
             tasks: [MutationTest.key: index],
-            hosts: [PlacementOrder.Candidate(host: MutationTest.host, labels: [])],
+            hosts: { _ in [PlacementOrder.Candidate(host: MutationTest.host, labels: [])] },
             configuration: nil, entry: { cached[$0] }, key: { [records] in records[$0] })
         state.voters = [MutationTest.host]
         for _ in 0..<2 {

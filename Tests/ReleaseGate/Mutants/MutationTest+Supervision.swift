@@ -20,6 +20,8 @@ extension MutationTest {
         Self.randomized(.supervision, .c16ReadyIsReported, violates: [.truthfulSupervision]),
         Self.randomized(
             .supervision, .c30JobCannotDenyItsStart, violates: [.truthfulSupervision]),
+        Self.randomized(.drains, .c9DrainedHostIsLastResort, violates: [.dueWorkRuns, .liveness]),
+        Self.randomized(.drains, .c17TickWaitsForLatest, violates: [.dependenciesAreMet]),
         Self.randomized(.supervision, .c17StartWaits, violates: [.dependenciesAreMet]),
         Self.supervised(.c15FailingJobMoves, "a job fails on its preferred host", .jobFindsHost) {
             $0.declare(1, on: 0, .init(.exits, on: [0]))
@@ -32,12 +34,13 @@ extension MutationTest {
                 $0.restart.limit = .init(count: 2, within: .seconds(60))
             }
         },
-        Self.supervised(.c17PresentDefinition, "a stopped migration changes", .dependenciesAreMet) {
-            $0.declare(1, on: 0, .init(exitCode: 0)) { $0.restart.condition = .never }
-            $0.simulation.request(.change($0.simulation.key(1), .stop), on: 0)
-            $0.declare(1, on: 1, .init(exitCode: 0)) { $0.restart.condition = .never }
-            let migration = $0.simulation.key(1)
-            $0.declare(2, on: 0) { $0.dependencies = [migration] }
+        Self.unit(.c17PresentDefinition, "a migration changes", .dependenciesAreMet) {
+            var (record, spec) = (KeyRecord(), JobSpec(command: ["migrate"]))
+            spec.restart.condition = .never
+            record.job = JobDefinition(
+                spec: spec, generation: 2, isWanted: true, isTransient: false)
+            record.totals = RunTotals(lastSuccessAt: WallTime(milliseconds: 1))
+            return record.delaysChange(ofDependent: nil)
         },
         Self.supervised(.c17SuccessIsKept, "a second run of a migration is stopped", .liveness) {
             let (migration, client) = ($0.simulation.key(1), $0.simulation.key(2))

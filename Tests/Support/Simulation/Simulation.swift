@@ -64,6 +64,7 @@ package struct Simulation: Sendable {
     var isBuffering: [Bool]
     var distance = DistanceState()
     var wrongClock = WrongClockState()
+    var drains = DrainState()
     var workload: QueueWorkload
     var controllers = ControllerWorkload()
     var resource: SimulatedResource
@@ -158,6 +159,7 @@ package struct Simulation: Sendable {
         self.run(for: self.settings.faultPhase)
         if self.violation == nil {
             self.endFaults()
+            self.runWithDrains()
             self.run(for: self.settings.convergencePhase)
             self.requireGoodHosts()
             self.requireConvergence()
@@ -204,6 +206,8 @@ package struct Simulation: Sendable {
         if let host = event.host, self.hosts[host].isStopped { return self.park(event, on: host) }
         switch event {
         case .delivered(let envelope, let from, let to): self.deliver(envelope, from, to)
+        case .agentStarts(let host) where host == self.drains.lostHost: break
+        case .guardStarts(let host) where host == self.drains.lostHost: break
         case .agentStarts(let host): self.startAgent(host)
         case .agentWakes(let host, let timerID): self.wakeAgent(host, timerID)
         case .agentResumes(let host, let incarnation): self.resumeAgent(host, incarnation)

@@ -47,6 +47,8 @@ package struct SimulationSettings: Sendable {
     package var hasControllers = false
     /// Whether jobs have hooks, probes, dependencies and bad hosts, and clients move them.
     package var hasSupervision = false
+    /// Whether jobs have dependencies, and drains and the loss of a host outlast the other faults.
+    package var hasDrains = false
     /// Whether no host or link fails and no host is drained, which permits stricter checks.
     package var isCalm = false
     /// The workload and the only fault of a cluster whose hosts are far apart, if it is one.
@@ -137,7 +139,9 @@ package struct SimulationSettings: Sendable {
         else { return self }
         var settings = self
         settings.engine = engine
-        guard engine != .builtin, !self.isCalm, self.plan != .faultFree else { return settings }
+        guard engine != .builtin, !self.isCalm, !self.hasDrains, self.plan != .faultFree else {
+            return settings
+        }
         var random = SeededRandom(seed: self.seed ^ 0x5702E)
         settings.plan.lateCommits = random.pick([0, 0.002, 0.02])
         settings.plan.lostResponses = random.pick([0, 0.002, 0.02])

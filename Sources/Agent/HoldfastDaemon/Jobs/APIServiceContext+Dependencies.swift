@@ -75,7 +75,10 @@ extension APIServiceContext {
         for (key, spec) in changed
         where cache.keys[key]?.record.holder != nil && spec.schedule == nil {
             let summary = "cannot apply job '\(key)'"
-            if let other = spec.dependencies.first(where: { newSpecs[$0]?.schedule != nil }) {
+            let unrun = spec.dependencies.first {
+                newSpecs[$0]?.schedule != nil && cache.keys[$0]?.record.hasEverSucceeded != true
+            }
+            if let other = unrun {
                 let name = TerminalSanitizer.shellQuote(other.text)
                 return APIFailure(
                     status: 409, summary: summary,
@@ -101,7 +104,8 @@ extension APIFailure {
             switch obstacle.reason {
             case .cycle: "remove one of these dependencies"
             case .stopped: "run 'holdfast start \(shell: obstacle.key)' first"
-            case .awaitsTick: "run 'holdfast run-now \(shell: obstacle.key) --wait' first"
+            case .awaitsTick, .tickInProgress, .tickFailed:
+                "run 'holdfast run-now \(shell: obstacle.key) --wait' first"
             case .missing: "define \(key), or remove it from 'depends_on'"
             case .notReady, .notFinished, .notStarted, .failed:
                 "see 'holdfast show \(shell: obstacle.key)'"

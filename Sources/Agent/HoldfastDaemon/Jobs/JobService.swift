@@ -308,7 +308,23 @@ final class JobService {
         }
         return self.context.checkDependencies(
             of: [(key, job)], onFailure: { completion(.failure($0)) },
-            then: { self.declareAndStart(key, job, wait: wait, auditor, completion) })
+            then: {
+                let awaited = job.dependencies.first {
+                    self.node.cache.keys[$0]?.record.delaysChange(ofDependent: nil) == true
+                }
+                guard let awaited else {
+                    return self.declareAndStart(key, job, wait: wait, auditor, completion)
+                }
+                completion(
+                    .failure(
+                        APIFailure(
+                            status: 409, summary: "cannot run job '\(key)'",
+                            why:
+                                "the new definition of its dependency '\(awaited)' has yet to succeed",
+                            next: "see 'holdfast show \(shell: awaited)'; nothing was changed",
+                            exit: .badData)))
+                return {}
+            })
     }
 
     private func declareAndStart(

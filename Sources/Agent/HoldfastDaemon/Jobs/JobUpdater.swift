@@ -49,15 +49,41 @@ struct JobUpdater {
         self.prepare(key, record, for: stored) { floor in
             // The revision was not saved, so replacing it would lose it.
             guard let floor else { return completion(.noQuorum, record?.job) }
-            let update = JobUpdate(stored, set: options.set, replacing: current, above: floor)
-            self.node.request(.change(key, .update(update))) { response in
-                guard case .refused(.conflict, let found) = response, attempt < Self.maxAttempts,
-                    isActive()
-                else { return completion(response, record?.job) }
-                self.update(
-                    key, to: spec, options, over: found, attempt: attempt + 1, isActive: isActive,
-                    completion)
+            // A deleted job starts afresh, unless `undo` restores it.
+            let mayRestore = record?.job != nil || options.expectedRevision != nil
+            self.checkCompletion(of: key, mayRestore ? stored : nil, over: record) { isComplete in
+                guard let isComplete else { return completion(.noQuorum, record?.job) }
+                var update = JobUpdate(stored, set: options.set, replacing: current, above: floor)
+                update.isComplete = isComplete
+                self.node.request(.change(key, .update(update))) { response in
+                    guard case .refused(.conflict, let found) = response,
+                        attempt < Self.maxAttempts, isActive()
+                    else { return completion(response, record?.job) }
+                    self.update(
+                        key, to: spec, options, over: found, attempt: attempt + 1,
+                        isActive: isActive, completion)
+                }
             }
+        }
+    }
+
+    /// Tells `completion` whether `spec` restores a one-time job that has already succeeded.
+    ///
+    /// `completion` receives `nil` if there was no quorum.
+    private func checkCompletion(
+        of key: Key, _ spec: JobSpec?, over record: KeyRecord?,
+        _ completion: @escaping (_ isComplete: Bool?) -> Void
+    ) {
+        guard let spec, spec.isOneTime, record?.job?.spec.isRunEquivalent(to: spec) != true else {
+            return completion(false)
+        }
+        self.node.request(.readEntry(Self.entry(key), within: nil)) { response in
+            guard case .entry(let entry, _) = response else { return completion(nil) }
+            let complete = JobRevision.list(in: entry).filter(\.isComplete).compactMap(\.job)
+            completion(
+                complete.contains {
+                    (try? JobDocument(fields: $0).spec(of: key))?.isRunEquivalent(to: spec) == true
+                })
         }
     }
 
@@ -133,7 +159,8 @@ struct JobUpdater {
         )
         return JobRevision(
             number: info.number, status: status, applied: Timestamp.format(info.appliedAt),
-            set: info.set, job: JobDocument(job.spec).fields, role: job.spec.role)
+            set: info.set, job: JobDocument(job.spec).fields, role: job.spec.role,
+            isComplete: record.isComplete)
     }
 
     /// Saves a revision, and tells `completion` whether the update may proceed.
@@ -176,5 +203,6 @@ extension JobRevisionDocument {
             applied: revision.applied, set: revision.set,
             job: revision.job.map { JobDocument(fields: $0) })
         self.byOperator = revision.role == .operator ? true : nil
+        self.complete = revision.isComplete ? true : nil
     }
 }

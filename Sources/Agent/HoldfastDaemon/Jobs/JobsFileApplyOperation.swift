@@ -10,7 +10,8 @@ import HoldfastServer
 /// If the client disconnects, the remaining jobs are not applied.
 ///
 /// Every key is first read from a quorum. If any key is a lock, no job is applied. A job is applied
-/// after its dependencies, so that it waits for their new definitions.
+/// after its dependencies, so that it waits for their new definitions. Its change is deferred
+/// while a one-time dependency has yet to succeed, so that its old definition keeps running (C17).
 ///
 /// A change that timed out before it was proposed is repeated. One that may have been proposed is
 /// only looked up, because a repetition could replace the change of another client.
@@ -22,6 +23,8 @@ final class JobsFileApplyOperation {
         /// No job was changed, because a key could not be read or no change could be proposed.
         case failed
     }
+
+    private static let maxDependencyDepth = 64
 
     private let jobs: [(Key, JobSpec)]
     private let node: APILoopNodeClient
@@ -39,6 +42,12 @@ final class JobsFileApplyOperation {
     private var unproposedCount = 0
     /// The jobs whose outcome is a failure or unknown.
     private var unappliedKeys: Set<Key> = []
+    /// The record of each job after it was applied.
+    private var appliedRecords: [Key: KeyRecord] = [:]
+    /// The one-time job that each deferred job waits for.
+    private var awaitedKeys: [Key: Key] = [:]
+    /// The one-time jobs that have yet to succeed among each job and its dependencies, even indirect ones.
+    private var unfinishedKeys: [Key: Set<Key>] = [:]
     private var rows: [ApplyResult.JobResult?]
 
     init(
@@ -116,6 +125,22 @@ final class JobsFileApplyOperation {
         if let old = self.unconfirmed[index] {
             return self.confirm(index, replacing: old, then: done)
         }
+        let old = self.records[index]?.job
+        if old?.spec != spec.applied(over: old),
+            let awaited = self.awaitedKey(among: spec.dependencies, of: old)
+        {
+            var row = ApplyResult.JobResult(
+                key: key.text, outcome: .deferred,
+                error: "not applied, because '\(awaited)' has yet to succeed")
+            (row.waitingFor, self.awaitedKeys[key]) = (awaited.text, awaited)
+            self.rows[index] = row
+            guard self.record(of: awaited)?.job?.canStartOnDemand == true else {
+                return done(.completed)
+            }
+            return self.node.request(.change(awaited, .automatic(.startForDependent))) { _ in
+                done(.completed)
+            }
+        }
         JobUpdater(self.node).update(
             key, to: spec, self.options[key] ?? .init(), over: self.records[index],
             isActive: { !self.isCancelled }
@@ -129,6 +154,30 @@ final class JobsFileApplyOperation {
             self.finishJob(index, response, old)
             done(.completed)
         }
+    }
+
+    /// Returns a one-time job that must succeed before a job with these dependencies changes.
+    private func awaitedKey(among dependencies: [Key], of job: JobDefinition?) -> Key? {
+        dependencies.compactMap { self.awaitedKeys[$0] }.first
+            ?? dependencies.flatMap { self.unfinishedJobs(behind: $0) }
+            .filter { self.record(of: $0)?.delaysChange(ofDependent: job) == true }.min()
+    }
+
+    private func unfinishedJobs(behind key: Key, depth: Int = 0) -> Set<Key> {
+        if let known = self.unfinishedKeys[key] { return known }
+        guard let record = self.record(of: key), depth < Self.maxDependencyDepth else { return [] }
+        var keys: Set<Key> = record.awaitsSuccess ? [key] : []
+        // Concurrent requests can create a cycle.
+        self.unfinishedKeys[key] = keys
+        for other in record.job?.spec.dependencies ?? [] {
+            keys.formUnion(self.unfinishedJobs(behind: other, depth: depth + 1))
+        }
+        self.unfinishedKeys[key] = keys
+        return keys
+    }
+
+    private func record(of key: Key) -> KeyRecord? {
+        self.appliedRecords[key] ?? self.node.cache.keys[key]?.record
     }
 
     /// Reads a job from a quorum, to learn whether a change with an unknown outcome took effect.
@@ -152,6 +201,10 @@ final class JobsFileApplyOperation {
         let (key, spec) = self.jobs[index]
         let row = Self.row(key, spec.applied(over: old), response, replacing: old)
         (self.rows[index], self.records[index]) = (row, nil)
+        switch response {
+        case .chosen(let record), .refused(_, let record): self.appliedRecords[key] = record
+        default: break
+        }
         if [.failed, .unknown].contains(row.outcome) { self.unappliedKeys.insert(key) }
     }
 
@@ -174,6 +227,9 @@ final class JobsFileApplyOperation {
             // The record can include a later change that shared the ballot.
             if let job = record?.job, job.spec == spec {
                 row.revision = job.revision?.number
+                if row.isModified, record?.isComplete == true, record?.lastOutcome == nil {
+                    row.note = "has succeeded before, and is not run again"
+                }
                 if job.revision?.set != old?.revision?.set { row.previousSet = old?.revision?.set }
             }
         case .refused(.already, let record): row.revision = record?.job?.revision?.number

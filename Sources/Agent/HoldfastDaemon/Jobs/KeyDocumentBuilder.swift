@@ -19,6 +19,7 @@ struct KeyDocumentBuilder {
     let candidates: [PlacementOrder.Candidate]
 
     private var status: NodeStatus { self.cache.health.status }
+    private var time: WallTime { self.cache.clusterTime(at: self.now) }
 
     /// Creates a builder for the current state of the cache.
     ///
@@ -89,7 +90,8 @@ struct KeyDocumentBuilder {
         if record.job?.spec.dependencies.isEmpty == false,
             state == .pending || self.cache.hasWaitingTick(key, record, at: self.now)
         {
-            let dependencies = self.cache.unmetDependencies(of: key, record).map(\.key.text)
+            let dependencies = self.cache.unmetDependencies(of: key, record, at: self.time).map(
+                \.key.text)
             document.waitingFor = dependencies.isEmpty ? nil : dependencies
         }
         self.describeProgress(key, record, in: &document)
@@ -144,7 +146,8 @@ struct KeyDocumentBuilder {
     private func isDependencyInProgress(of key: Key, _ record: KeyRecord) -> Bool {
         var (key, record) = (key, record)
         for _ in 0..<Self.maxDependencyDepth {
-            guard let unmet = self.cache.unmetDependency(of: key, record), !unmet.needsOperator,
+            guard let unmet = self.cache.unmetDependency(of: key, record, at: self.time),
+                !unmet.needsOperator,
                 let dependency = self.cache.keys[unmet.key]?.record, dependency.restarts == 0
             else { return false }
             if dependency.holder != nil { return true }
@@ -316,12 +319,10 @@ struct KeyDocumentBuilder {
         let isPaused = record.isPaused(at: self.cache.clusterTime(at: self.now))
         guard job.spec.hasOwnProcess else { return isPaused ? .paused : nil }
         if let left = self.remainingBackoff(key, record), left > .zero { return .backoff }
-        let hasDependency = self.cache.unmetDependency(of: key, record) != nil
+        let hasDependency = self.cache.unmetDependency(of: key, record, at: self.time) != nil
         guard self.waitsForTick(record) else {
             guard !hasDependency else { return .dependency }
-            let fits = self.candidates.contains {
-                PlacementOrder.isEligible($0, job.spec.placement)
-            }
+            let fits = self.cache.hasHost(for: job.spec.placement, among: self.candidates)
             return fits ? .placement : .noMatchingHost
         }
         if hasDependency, self.cache.hasWaitingTick(key, record, at: self.now) {
@@ -344,7 +345,8 @@ struct KeyDocumentBuilder {
             return (.failed, self.prefixingFailure(key, record, KeyDocument.restartLimitReason))
         case .backoff:
             return (.backoff, self.prefixingFailure(key, record, KeyDocument.backoffReason))
-        case .dependency: return (waiting, self.cache.unmetDependency(of: key, record)?.text)
+        case .dependency:
+            return (waiting, self.cache.unmetDependency(of: key, record, at: self.time)?.text)
         case .placement: return (.pending, "waiting for a host to start the job")
         case .nextTick, .noMatchingHost:
             let next = nextTick.map {
@@ -352,7 +354,7 @@ struct KeyDocumentBuilder {
             }
             let parts =
                 (waiting == .scheduled ? [timer?.statusNote, next] : [])
-                + [cause == .noMatchingHost ? ClusterCache.noMatchingHostReason : nil]
+                + [cause == .noMatchingHost ? self.cache.noHostReason(job.spec.placement) : nil]
             let text = parts.compactMap(\.self).joined(separator: "; ")
             return (waiting, text.isEmpty ? "the schedule has no more ticks" : text)
         case .held where job.spec.hasOwnProcess, .paused where job.spec.hasOwnProcess:

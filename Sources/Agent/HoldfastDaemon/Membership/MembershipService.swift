@@ -246,11 +246,15 @@ final class MembershipService {
             if case .failure(let failure) = result { return completion(.failure(failure)) }
             self.node.refresh {
                 let duration = duration.map { " for \(DurationFormat.format($0))" } ?? ""
-                completion(
-                    .success(
-                        self.document(
-                            "\(host) is draining\(duration)\(self.drainWarning(without: host))"))
-                )
+                let isLast =
+                    !self.cache.isWitness(host)
+                    && self.cache.candidates(at: NodeDriver.now()).allSatisfy { $0.host == host }
+                let text =
+                    "\(host) is draining\(duration)\(self.drainWarning(without: host))"
+                    + (isLast
+                        ? ". No other host that is up accepts jobs, so its services cannot move"
+                        : "")
+                completion(.success(self.document(text)))
             }
         }
     }

@@ -500,10 +500,8 @@ extension KeyDocumentBuilder {
         )
         (document.failed, document.held) = (index.failedCount, index.heldCount)
         if let record, let job = record.job, let policy = job.spec.queue {
-            if !self.candidates.contains(where: {
-                PlacementOrder.isEligible($0, job.spec.placement)
-            }) {
-                document.note = "no available host matches the queue's 'hosts'"
+            if !self.cache.hasHost(for: job.spec.placement, among: self.candidates) {
+                document.note = self.cache.noHostReason(job.spec.placement)
             }
             if let limit = policy.rateLimit {
                 document.rateLimit = limit.description

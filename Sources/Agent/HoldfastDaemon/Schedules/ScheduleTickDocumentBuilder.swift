@@ -16,9 +16,26 @@ struct ScheduleTickDocumentBuilder {
     let calendar: TickCalendar?
     /// The current cluster time.
     let now: WallTime
+    /// The builders of the job's scheduled dependencies.
+    private var dependencies: [ScheduleTickDocumentBuilder] = []
+    /// Why a tick that is due does not start, if that is known.
+    private var obstacle: String?
 
     init?(_ key: Key, _ record: KeyRecord, _ cache: ClusterCache, at now: EventTime) {
         self.init(key, record, cache.calendar(of: key, record), now: cache.clusterTime(at: now))
+        self.obstacle = cache.unmetDependency(of: key, record, at: self.now)?.text
+        if self.obstacle == nil, let spec = record.job?.spec, cache.isComplete,
+            cache.hasWaitingTick(key, record, at: now),
+            cache.fitsNowhere(spec, cache.candidates(at: now))
+        {
+            self.obstacle = cache.noHostReason(spec.placement)
+        }
+        self.dependencies = (record.job?.spec.dependencies ?? []).compactMap {
+            [time = self.now] key in
+            guard let record = cache.keys[key]?.record, record.isScheduled else { return nil }
+            return ScheduleTickDocumentBuilder(
+                key, record, cache.calendar(of: key, record), now: time)
+        }
     }
 
     /// Creates a builder, or returns `nil` if the key never had a schedule.
@@ -138,7 +155,7 @@ struct ScheduleTickDocumentBuilder {
     static func text(of schedule: JobSchedule) -> String {
         let rule =
             switch schedule.rule {
-            case .cron(let text), .calendar(let text): text
+            case .cron(let texts), .calendar(let texts): texts.joined(separator: "; ")
             case .every(let period, _): "every \(DurationFormat.format(period))"
             }
         return schedule.zone == "UTC" ? rule : "\(rule) (\(schedule.zone))"
@@ -216,10 +233,39 @@ struct ScheduleTickDocumentBuilder {
                 text: "the schedule was replaced at \(self.text(outcome.last)); unprocessed ticks "
                     + "of the old schedule were discarded")
         }
+        if outcome.kind == .missed(.dependency) {
+            document.text += self.dependencies.compactMap { $0.delayText(for: outcome.last) }
+                .joined()
+        }
         document.count = outcome.count
         if outcome.first != outcome.last { document.through = self.text(outcome.last) }
         document.isManual = outcome.isManual
         return document
+    }
+
+    /// Describes the tick of this job for which a tick of a dependent has waited in vain.
+    private func delayText(for tick: WallTime) -> String? {
+        guard let latest = self.calendar?.latestTick(through: tick) else { return nil }
+        let document = self.explain(latest)
+        let outcome: String
+        switch document.outcome {
+        case .ran where self.hasSucceeded(after: tick, through: self.now):
+            outcome = "ended too late"
+        case .ran, .expired: return nil
+        case .failed, .failedToStart: outcome = "failed"
+        case .running, .pending, .queued, .undecided: outcome = "has not ended"
+        case .lost, .held, .unknown: outcome = "was lost"
+        case .missed, .skipped, .rescheduled, .none: outcome = "did not run"
+        }
+        return "; the tick of \(self.key) at \(document.tick) \(outcome)"
+    }
+
+    /// Returns whether a run of this job succeeded in a period.
+    private func hasSucceeded(after start: WallTime, through end: WallTime) -> Bool {
+        self.state.outcomes.contains {
+            guard case .ended(let run) = $0.kind else { return false }
+            return start < run.endedAt && run.endedAt <= end && run.status == .succeeded
+        }
     }
 
     private func describe(_ run: TickRunResult, of tick: WallTime) -> ScheduleTickDocument {
@@ -245,6 +291,10 @@ struct ScheduleTickDocumentBuilder {
         document.ended = Timestamp.format(run.endedAt)
         let due = self.calendar?.due(tick) ?? tick
         document.lateSeconds = self.seconds(from: due, to: run.startedAt)
+        let awaited = self.dependencies.filter {
+            run.attempts == 1 && $0.hasSucceeded(after: due, through: run.startedAt)
+        }
+        if let last = awaited.last { document.text += "; it had waited for \(last.key)" }
         document.result = result
         document.cause = RunDocument.Cause(run.cause, run.termination, run.details)
         document.cpuSeconds = run.details.cpuSeconds
@@ -315,7 +365,9 @@ struct ScheduleTickDocumentBuilder {
 
     private var pendingReason: String {
         self.record.canStart(at: self.now)
-            ? "waiting for a host or for the next attempt" : "waiting for the pause to end"
+            ? self.obstacle.map { "waiting, because \($0)" }
+                ?? "waiting for a host or for the next attempt"
+            : "waiting for the pause to end"
     }
 
     /// Returns the outcome of the tick at `instant`, or an explanation of why it has none.
@@ -372,7 +424,9 @@ struct ScheduleTickDocumentBuilder {
                 case .paused: self.stateNote ?? "paused"
                 case .stopped: "the job is stopped"
                 default:
-                    due > self.now ? "the tick is not due yet" : "no host has processed the tick"
+                    due > self.now
+                        ? "the tick is not due yet"
+                        : self.obstacle ?? "no host has processed the tick"
                 }
             return ScheduleTickDocument(
                 tick: tick, outcome: .undecided, text: "no outcome yet: \(why)")

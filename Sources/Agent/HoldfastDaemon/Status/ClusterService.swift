@@ -187,7 +187,8 @@ final class ClusterService {
             session: Self.session(status),
             containment: status.containment?.description ?? "no guard", users: self.hostInfo.users,
             warnings: self.warnings(status) + diagnosis.warnings + self.loopLagWarnings(now)
-                + Self.warnings(about: failures) + Self.dependencyWarnings(cache),
+                + Self.warnings(about: failures) + Self.dependencyWarnings(cache)
+                + Self.drainWarnings(cache, at: now),
             jobs: jobs,
             loop: StatusDocument.LeaseLoop(longestWaitSeconds: self.node.loopLag.longest.inSeconds),
             summary: StatusFormatter.summary(
@@ -216,6 +217,18 @@ final class ClusterService {
     private static func hasNotableCause(_ run: RunOutcome) -> Bool {
         run.cause.isSupervisionFailure || run.cause == .outOfMemory
             || run.cause != .spontaneous && run.details.wasKilledAfterGrace
+    }
+
+    /// Returns a reminder of the drained hosts, because a drain has no end by default.
+    private static func drainWarnings(_ cache: ClusterCache, at now: EventTime) -> [String] {
+        let time = cache.clusterTime(at: now)
+        let drained = cache.hosts.filter { cache.hostRecords[$0]?.isDrained(at: time) == true }
+        guard let first = drained.first else { return [] }
+        let others = drained.count - 1
+        let subject =
+            others == 0
+            ? "\(first) is" : "\(first) and \(MembershipFormatter.count(others, "more host")) are"
+        return ["\(subject) drained; after the maintenance, run 'holdfast undrain \(shell: first)'"]
     }
 
     /// Returns warnings about the running jobs that could not start again.

@@ -37,3 +37,37 @@ extension JobFieldCodec {
         ])
     }
 }
+
+extension Placement {
+    /// Removes the settings that cannot affect where a job runs, and describes one of them.
+    ///
+    /// - Parameters:
+    ///   - key: The name of the job or template.
+    ///   - isService: Whether the job is neither scheduled nor a queue.
+    /// - Returns: `nil` if every setting has an effect.
+    mutating func removeIneffectiveSettings(of key: Key, isService: Bool) -> String? {
+        var problem: String?
+        let required = Set(self.require.map(\.name))
+        if let label = self.prefer.first(where: {
+            required.contains("host") || required.contains($0.name)
+        }) {
+            problem =
+                "preferring \(quoted(label.name)) has no effect, because 'require' sets "
+                + quoted(required.contains("host") ? "host" : label.name)
+            self.prefer.removeAll { required.contains("host") || required.contains($0.name) }
+        }
+        guard self.spread != .none else { return problem }
+        if key.template == nil {
+            problem =
+                "'spread' has no effect, because \(quoted(key.text)) is not a template or an instance"
+        } else if !isService {
+            problem = "'spread' has no effect on a scheduled job or a queue"
+        } else if key.template == key, required.contains("host") {
+            problem = "'spread' has no effect, because 'require' sets 'host'"
+        } else {
+            return problem
+        }
+        self.spread = .none
+        return problem
+    }
+}

@@ -23,7 +23,10 @@ package struct DependencyGraph: Sendable {
 
         /// A job that is deleted after the others are applied.
         package static let pruned = Self(
-            objection: ("--prune would delete", "add that job to the file, or omit --prune"))
+            objection: (
+                "this command would delete",
+                "add that job to the file, or remove it from 'depends_on'"
+            ))
 
         fileprivate static let clusterAlerts = Self(
             objection: ("is not a job", "remove it from 'depends_on'"))

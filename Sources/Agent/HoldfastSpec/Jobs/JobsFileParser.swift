@@ -17,6 +17,7 @@ struct JobsFileParser {
 
     private(set) var jobs: [JobsFile.Definition] = []
     private(set) var warnings: [Diagnostic] = []
+    private(set) var countedTemplates: [Key: String] = [:]
     private var seenWarnings: Set<Diagnostic> = []
     private var shellLint = ShellPitfallLint([])
     private var defaults: InheritedBlock?
@@ -101,7 +102,7 @@ struct JobsFileParser {
                 JobBlock(key: $0, position: name.position, body: body)
             }
         }
-        let blocks = Self.expandInstances(of: written, &diagnostics)
+        let blocks = self.expandInstances(of: written, &diagnostics)
         self.parseTemplates(blocks, &diagnostics)
         for block in blocks where self.templates[ByteEqualString(block.key.text)] == nil {
             self.addJob(block, &diagnostics)
@@ -109,7 +110,7 @@ struct JobsFileParser {
     }
 
     /// Replaces the `instances` field of each template by the jobs that are not written out.
-    private static func expandInstances(
+    private mutating func expandInstances(
         of written: [JobBlock], _ diagnostics: inout DiagnosticCollector
     ) -> [JobBlock] {
         let keys = Set(written.map(\.key))
@@ -119,6 +120,7 @@ struct JobsFileParser {
                 let index = fields.firstIndex(where: { $0.name == "instances" })
             else { return [block] }
             let node = fields.remove(at: index).value
+            self.countedTemplates[block.key] = diagnostics.file
             var template = block
             template.body.content = .mapping(fields)
             let count = diagnostics.parseInteger(node, of: "instances", in: 0...Int64(room)) ?? 0
@@ -190,6 +192,7 @@ struct JobsFileParser {
             var ignored = DiagnosticCollector(file: diagnostics.file)
             var job = JobParser(sample, of: "a job", &ignored)
             if !job.isValid { job = JobParser(block.body, of: "a job", &diagnostics) }
+            Self.checkPlacement(of: block, job, in: job, &diagnostics)
             self.templates[name] = InheritedBlock(block: block.body, job: job)
             names.append((block.key.text, block.position))
         }
@@ -204,8 +207,16 @@ struct JobsFileParser {
 
     private mutating func addJob(_ block: JobBlock, _ diagnostics: inout DiagnosticCollector) {
         guard let job = self.mergedJob(block, &diagnostics),
-            let spec = job.finish(at: block.position, &diagnostics)
+            var spec = job.finish(at: block.position, &diagnostics)
         else { return }
+        // A setting of the defaults, or of a template, need not suit every job that inherits it.
+        var ignored = DiagnosticCollector(file: diagnostics.file)
+        if spec.placement.removeIneffectiveSettings(
+            of: block.key, isService: spec.schedule == nil && spec.queue == nil) != nil
+        {
+            let own = JobParser(block.body, of: "a job", &ignored)
+            Self.checkPlacement(of: block, own, in: job, &diagnostics)
+        }
         self.addWarnings(for: job.schedule, of: block.key, &diagnostics)
         if let reason = spec.rejectionReason(for: block.key) {
             diagnostics.report(block.position, reason)
@@ -257,6 +268,20 @@ extension JobsFileParser {
         }
         if let defaults { tree = tree.inheritingJobFields(from: defaults.block) }
         return JobParser(tree, of: "a job", from: layers, &diagnostics)
+    }
+
+    /// Reports a setting of `hosts` that a block has written itself, and that has no effect on `job`.
+    private static func checkPlacement(
+        of block: JobBlock, _ written: JobParser, in job: JobParser,
+        _ diagnostics: inout DiagnosticCollector
+    ) {
+        var placement = written.spec.placement
+        placement.require = job.spec.placement.require
+        let isService = job.schedule == nil && job.spec.queue == nil
+        guard let problem = placement.removeIneffectiveSettings(of: block.key, isService: isService)
+        else { return }
+        diagnostics.report(
+            written.fieldPositions[.hosts] ?? block.position, problem + "; remove it")
     }
 
     /// Reports an error if the job and an earlier job use the same sequence with different `agreed`

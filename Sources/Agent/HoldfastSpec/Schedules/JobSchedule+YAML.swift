@@ -14,11 +14,16 @@ extension JobSchedule {
             .string(TimestampFormat.format(time, zone: .utc))
         }
         var zone: YAMLNode? = self.zone == defaults.zone ? nil : .string(self.zone)
+        func expressions(_ texts: [String]) -> YAMLNode {
+            texts.count == 1 ? .string(texts[0]) : .list(texts.map { .string($0) })
+        }
         switch self.rule {
-        case .cron(let text): fields.append(("cron", .string(text)))
-        case .calendar(let text):
-            fields.append(("calendar", .string(text)))
-            if (try? CalendarSpecParser.parse(text))?.zone != nil { zone = nil }
+        case .cron(let texts): fields.append(("cron", expressions(texts)))
+        case .calendar(let texts):
+            fields.append(("calendar", expressions(texts)))
+            if texts.contains(where: { (try? CalendarSpecParser.parse($0))?.zone != nil }) {
+                zone = nil
+            }
         case .every(let period, let anchor):
             fields.append(("every", duration(period)))
             if anchor.milliseconds != 0 { fields.append(("anchor", instant(anchor))) }

@@ -40,10 +40,9 @@ struct ScheduleParser {
     let table: YAMLFieldTable
     private let node: YAMLNode
     var warnings: [ScheduleWarning] = []
-    /// Whether the cron expression contains `H`, whose value is a hash of the job's key.
-    private var dependsOnKey = false
+    /// The cron expressions that contain `H`, whose value is a hash of the job's key.
+    private var hashedExpressions: [Located<String>] = []
     private var hasTimeZone = false
-    private var expressionPosition: SourcePosition?
     private var validator: ScheduleValidator?
 
     private var rulePosition: SourcePosition {
@@ -157,21 +156,46 @@ struct ScheduleParser {
                 self.hasTimeZone = true
             }
             return (.every(period.value, anchor: anchor ?? WallTime(milliseconds: 0)), rules)
-        default:
-            guard var text = diagnostics.parseString(node, of: name) else { return nil }
-            // Skip the opening quotation mark, so that the position points at the expression.
-            if case .scalar(_, isString: true) = node.content, text.position.line > 0 {
-                text.position.column += 1
-            }
-            self.expressionPosition = text.position
-            return self.parseExpression(text, name, rules, &diagnostics)
+        default: return self.parseExpressions(node, name, rules, &diagnostics)
         }
     }
 
+    /// Parses the value of `cron` or `calendar`, which is an expression or a list of them.
+    private mutating func parseExpressions(
+        _ node: YAMLNode, _ name: String, _ zone: TimeZoneRules,
+        _ diagnostics: inout DiagnosticCollector
+    ) -> (JobSchedule.Rule, TimeZoneRules)? {
+        var items = [node]
+        if case .sequence(let list) = node.content { items = list }
+        guard (1...Limits.ruleCount).contains(items.count) else {
+            diagnostics.report(
+                node.position, "'\(name)' must have 1 to \(Limits.ruleCount) expressions")
+            return nil
+        }
+        var (texts, zones) = ([String](), [TimeZoneRules]())
+        for item in items {
+            guard var text = diagnostics.parseString(item, of: name) else { continue }
+            // Skip the opening quotation mark, so that the position points at the expression.
+            if case .scalar(_, isString: true) = item.content, text.position.line > 0 {
+                text.position.column += 1
+            }
+            guard let rules = self.parseExpression(text, name, zone, &diagnostics) else { continue }
+            if let first = zones.first, first.name != rules.name {
+                diagnostics.report(
+                    text.position, "all expressions must have the same time zone; use 'timezone'")
+            }
+            texts.append(text.value)
+            zones.append(rules)
+        }
+        guard texts.count == items.count else { return nil }
+        return (name == "cron" ? .cron(texts) : .calendar(texts), zones[0])
+    }
+
+    /// Checks an expression, and returns its time zone.
     private mutating func parseExpression(
         _ text: Located<String>, _ name: String, _ zone: TimeZoneRules,
         _ diagnostics: inout DiagnosticCollector
-    ) -> (JobSchedule.Rule, TimeZoneRules)? {
+    ) -> TimeZoneRules? {
         guard text.value.utf8.count <= Limits.ruleBytes, let key = Self.placeholderKey else {
             diagnostics.report(text.position, "'\(name)' is longer than \(Limits.ruleBytes) bytes")
             return nil
@@ -181,8 +205,9 @@ struct ScheduleParser {
                 name == "cron"
                 ? try CronParser.parse(text.value, key: key)
                 : try CalendarSpecParser.parse(text.value)
-            self.dependsOnKey = parsed.dependsOnKey
-            if !parsed.dependsOnKey {
+            if parsed.dependsOnKey {
+                self.hashedExpressions.append(text)
+            } else {
                 self.warnings += parsed.lints.map {
                     ScheduleWarning($0, of: name, at: text.position)
                 }
@@ -204,7 +229,7 @@ struct ScheduleParser {
                 }
                 (rules, self.hasTimeZone) = (found, true)
             }
-            return (name == "cron" ? .cron(text.value) : .calendar(text.value), rules)
+            return rules
         } catch {
             diagnostics.report(
                 text.position.advanced(by: error.offset),
@@ -422,12 +447,11 @@ struct ScheduleParser {
     ) {
         let validator = ScheduleValidator(
             schedule: schedule, rules: rules, rulePosition: self.rulePosition,
-            expressionPosition: self.expressionPosition ?? self.rulePosition,
+            hashedExpressions: self.hashedExpressions,
             timeoutPosition: self.table["timeout"]?.position ?? self.rulePosition,
             missedPosition: self.position(of: "max", in: "missed") == nil
-                ? self.table["missed"]?.position : nil,
-            dependsOnKey: self.dependsOnKey)
-        guard !self.dependsOnKey else {
+                ? self.table["missed"]?.position : nil)
+        guard self.hashedExpressions.isEmpty else {
             self.validator = validator
             return
         }

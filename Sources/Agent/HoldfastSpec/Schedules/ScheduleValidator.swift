@@ -32,12 +32,13 @@ struct ScheduleValidator: Sendable {
     var schedule: JobSchedule
     var rules: TimeZoneRules
     var rulePosition: SourcePosition
-    /// The position of the first character of the schedule expression.
-    var expressionPosition: SourcePosition
+    /// The cron expressions that contain `H`, each at the position of its first character.
+    var hashedExpressions: [Located<String>]
     var timeoutPosition: SourcePosition
     /// The position of the `missed` field, or `nil` if it is absent or sets `max`.
     var missedPosition: SourcePosition?
-    var dependsOnKey: Bool
+
+    private var dependsOnKey: Bool { !self.hashedExpressions.isEmpty }
 
     static var now: WallTime {
         var time = timespec()
@@ -126,13 +127,12 @@ struct ScheduleValidator: Sendable {
 
     /// Returns the warnings for a cron expression that contains `H`, which can differ for each key.
     private func expressionWarnings(for key: Key, _ hashNote: String) -> [ScheduleWarning] {
-        guard self.dependsOnKey, case .cron(let text) = self.schedule.rule,
-            let parsed = try? CronParser.parse(text, key: key)
-        else { return [] }
-        return parsed.lints.map { lint in
-            var lint = lint
-            lint.reason = hashNote + lint.reason
-            return ScheduleWarning(lint, of: "cron", at: self.expressionPosition)
+        self.hashedExpressions.flatMap { text in
+            ((try? CronParser.parse(text.value, key: key))?.lints ?? []).map { lint in
+                var lint = lint
+                lint.reason = hashNote + lint.reason
+                return ScheduleWarning(lint, of: "cron", at: text.position)
+            }
         }
     }
 }

@@ -64,6 +64,8 @@ public struct ApplyResult: Codable, Hashable, Sendable {
         case unchanged
         /// The definition was not applied, and `error` gives the reason.
         case failed
+        /// The job keeps its definition, because the job in `waiting_for` has yet to succeed.
+        case deferred
         /// No quorum confirmed the change in time, so it may still take effect.
         case unknown
     }
@@ -74,8 +76,10 @@ public struct ApplyResult: Codable, Hashable, Sendable {
         public var key: String
         /// The effect of the request on the job.
         public var outcome: Outcome
-        /// The reason for the outcome `failed` or `unknown`.
+        /// The reason for the outcome `failed`, `deferred` or `unknown`.
         public var error: String?
+        /// The job that must succeed before this definition is applied again.
+        public var waitingFor: String?
         /// Whether the job is running or will start automatically.
         ///
         /// It is set only if the client waited for the job.
@@ -103,6 +107,7 @@ public struct ApplyResult: Codable, Hashable, Sendable {
         enum CodingKeys: String, CodingKey {
             case key, outcome, error, runs, note, revision, reverted
             case previousSet = "previous_set"
+            case waitingFor = "waiting_for"
         }
     }
 
@@ -110,7 +115,7 @@ public struct ApplyResult: Codable, Hashable, Sendable {
     public var results: [JobResult]
     /// The keys of the jobs that were deleted because the files no longer declare them.
     ///
-    /// It is set only by `holdfast apply --prune`, after a successful rollout.
+    /// It is set only by `holdfast apply`, after a successful rollout with `--prune` or with fewer `instances`.
     public var pruned: [String]?
 
     package init(results: [JobResult]) {

@@ -36,9 +36,11 @@ public struct JobRevisionDocument: Codable, Sendable {
     public var job: JobDocument?
     /// `true` if an operator declared the definition; otherwise absent.
     public var byOperator: Bool?
+    /// `true` for a one-time job that has succeeded, and does not run again if it is restored.
+    public var complete: Bool?
 
     enum CodingKeys: String, CodingKey {
-        case revision, current, status, applied, set, job
+        case revision, current, status, applied, set, job, complete
         case byOperator = "by_operator"
     }
 

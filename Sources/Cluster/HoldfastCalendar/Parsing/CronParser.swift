@@ -48,11 +48,11 @@ package enum CronParser {
         for (word, kind) in zip(words, Self.fieldOrder.suffix(words.count)) {
             fields.append(try CronFieldParser(kind: kind, word: word, key: key).parse())
         }
-        return Self.assemble(fields, words: words, hasSeconds: hasSeconds)
+        return Self.assemble(fields, words: words)
     }
 
     private static func assemble(
-        _ fields: [CronField], words: [ArraySlice<Unicode.Scalar>], hasSeconds: Bool
+        _ fields: [CronField], words: [ArraySlice<Unicode.Scalar>]
     ) -> ParsedCalendarPattern {
         let (days, weekdays) = (fields[3], fields[5])
         let matchesEitherDay = !days.isUnrestricted && !weekdays.isUnrestricted
@@ -64,9 +64,7 @@ package enum CronParser {
                     reason: "both the day of the month and the day of the week are set, so the "
                         + "job runs when either one matches"))
         }
-        if let lint = (hasSeconds ? Self.secondsLint(words) : nil) ?? Self.minuteLint(words) {
-            lints.append(lint)
-        }
+        if let lint = Self.minuteLint(words) { lints.append(lint) }
         let pattern = CalendarPattern(
             months: fields[4].numbers,
             days: CalendarDayRule(
@@ -157,25 +155,13 @@ package enum CronParser {
         }
     }
 
-    /// Returns a warning if a six-field expression was probably meant to have five fields.
-    private static func secondsLint(_ words: [ArraySlice<Unicode.Scalar>]) -> ScheduleLint? {
-        let (second, minute, hour) = (words[0].text, words[1].text, words[2].text)
-        let reason: String
-        if second == "*", minute != "*" {
-            reason =
-                "the first of six fields is seconds, so the job runs every second of each "
-                + "matching minute"
-        } else if second != "0", Int(second) != nil, Int(minute) != nil, hour == "*" {
-            reason =
-                "the first of six fields is seconds, so the job runs every hour, at minute "
-                + "\(minute) and second \(second)"
-        } else {
-            return nil
-        }
-        let fiveFields = second == "*" ? words.dropFirst() : words.dropLast()
-        return ScheduleLint(
-            kind: .secondsByAccident, offset: words[0].startIndex, reason: reason,
-            suggestion: fiveFields.map(\.text).joined(separator: " "))
+    /// Returns whether a valid expression means the same as in a crontab, because it uses no extension.
+    package static func isPlain(_ text: String) -> Bool {
+        let words = text.split(whereSeparator: \.isWhitespace)
+        guard words.first?.first != "@" else { return true }
+        // The names of months and days have three letters, and the extensions have fewer.
+        return words.count == 5 && !text.contains { "?#".contains($0) }
+            && text.split { !$0.isLetter }.allSatisfy { $0.count >= 3 }
     }
 
     /// Warns about `*` as the minute of single hours or of a single day.

@@ -23,7 +23,6 @@ package struct ScheduleLint: Hashable, Sendable {
         /// A step does not divide its field's range evenly, or exceeds the range.
         case unevenStep
         case timeChange
-        case secondsByAccident
         /// The minute is `*` although the other fields suggest a single run, as in `* 2 * * *`.
         case everyMinuteByAccident
         /// Both the day of the month and the day of the week are set, so cron runs the job when

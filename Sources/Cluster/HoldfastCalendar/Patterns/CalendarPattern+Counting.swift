@@ -22,7 +22,7 @@ extension CalendarPattern {
         return count + self.dayCount(after: first, before: last) * Int64(perDay)
     }
 
-    private func matchesDay(_ date: CivilDate) -> Bool {
+    fileprivate func matchesDay(_ date: CivilDate) -> Bool {
         self.days(ofMonth: date.month, in: date.year).contains(date.day)
     }
 
@@ -64,5 +64,72 @@ extension CalendarPattern {
         guard self.hours.contains(hour) else { return count }
         count += self.minutes.count(below: minute) * self.seconds.count
         return self.minutes.contains(minute) ? count + self.seconds.count(below: rest) : count
+    }
+}
+
+/// Counts the times that match any of several patterns, each time once.
+struct CalendarUnionCounter {
+    /// A part of a day, and the indices of the patterns that match that day.
+    private struct DayPart: Hashable {
+        var indices: [Int]
+        var seconds: Range<Int>
+    }
+
+    private let patterns: [CalendarPattern]
+    private let window: DailyWindow?
+    private var counts: [DayPart: Int] = [:]
+
+    init(_ patterns: [CalendarPattern], within window: DailyWindow?) {
+        (self.patterns, self.window) = (patterns, window)
+    }
+
+    /// Returns the number of matches, given the range in which each pattern applies.
+    mutating func count(in ranges: [Range<LocalTime>]) -> Int64 {
+        guard self.patterns.count > 1 else {
+            return zip(self.patterns, ranges).reduce(0) {
+                $0
+                    + $1.0.count(
+                        atOrAfter: $1.1.lowerBound, before: $1.1.upperBound, within: self.window)
+            }
+        }
+        let bounds = Set(ranges.flatMap { [$0.lowerBound, $0.upperBound] }).sorted()
+        var count: Int64 = 0
+        for (start, end) in zip(bounds, bounds.dropFirst()) {
+            let active = ranges.indices.filter { ranges[$0].contains(start) }
+            var cursor = start
+            while cursor < end {
+                let (date, first) = (cursor.date, cursor.secondOfDay)
+                let length = min(
+                    end.seconds - cursor.seconds, LocalTime.secondsPerDay - Int64(first))
+                let indices = active.filter { self.patterns[$0].matchesDay(date) }
+                count += Int64(
+                    self.count(DayPart(indices: indices, seconds: first..<first + Int(length))))
+                cursor.seconds += length
+            }
+        }
+        return count
+    }
+
+    private mutating func count(_ part: DayPart) -> Int {
+        if let count = self.counts[part] { return count }
+        let day = Int(LocalTime.secondsPerDay)
+        let (start, end) = self.window.map { ($0.startSecond, $0.endSecond + 1) } ?? (0, day)
+        var count = 0
+        for open in start < end ? [start..<end] : [0..<end, start..<day] {
+            let range = open.clamped(to: part.seconds)
+            for minute in range.lowerBound / 60..<(range.upperBound + 59) / 60 {
+                var seconds = UInt8BitSet()
+                for index in part.indices
+                where self.patterns[index].hours.contains(minute / 60)
+                    && self.patterns[index].minutes.contains(minute % 60)
+                {
+                    seconds.formUnion(self.patterns[index].seconds)
+                }
+                count += seconds.count(below: range.upperBound - minute * 60)
+                count -= seconds.count(below: range.lowerBound - minute * 60)
+            }
+        }
+        self.counts[part] = count
+        return count
     }
 }

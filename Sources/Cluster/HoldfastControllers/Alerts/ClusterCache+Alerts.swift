@@ -5,8 +5,17 @@ package import HoldfastRecords
 
 /// Finds the problems of jobs, for alerts and for status output.
 extension ClusterCache {
-    /// The reason that is given for a job that no available host can run.
-    package static let noMatchingHostReason = "no available host matches"
+    /// Returns the reason that is given for work that no available host can do.
+    package func noHostReason(_ placement: Placement) -> String {
+        let drained = self.servers {
+            $0.isOpen && $1?.isDrained(at: self.health.clusterTime) == true
+        }
+        .filter { PlacementOrder.isEligible($0, placement) }.map(\.host.text)
+        guard let first = drained.first else { return "no available host matches" }
+        return drained.count == 1
+            ? "the only matching host that is up, \(first), is drained"
+            : "all matching hosts that are up are drained"
+    }
 
     /// Returns the alert that the record of a job, or of a queue's tasks, shows.
     ///
@@ -14,7 +23,9 @@ extension ClusterCache {
     package func alert(of key: Key, _ record: KeyRecord, at time: WallTime) -> KeyAlert? {
         guard record.job?.spec.queue != nil else {
             var alert = record.alert(at: time)
-            if alert?.kind == .waiting, let dependency = self.unmetDependency(of: key, record) {
+            if alert?.kind == .waiting,
+                let dependency = self.unmetDependency(of: key, record, at: time)
+            {
                 alert?.text = dependency.text
             }
             return alert
@@ -50,7 +61,10 @@ extension ClusterCache {
                 .overdue, token: 0, host: nil,
                 "not started for more than \(DurationFormat.format(duration))")
         }
-        if let dependency = self.unmetDependency(of: key, record),
+        let hasMissedTick = record.schedule?.outcomes.last?.kind == .missed(.dependency)
+        if let dependency = self.unmetDependency(of: key, record, at: self.clusterTime(at: now)),
+            // It is normal for a tick to wait for a long run of a scheduled dependency.
+            dependency.reason != .tickInProgress || hasMissedTick,
             record.shouldRun ? dependency.needsOperator : self.hasWaitingTick(key, record, at: now)
         {
             return KeyAlert(.waiting, token: record.token, host: nil, dependency.text)
@@ -59,18 +73,27 @@ extension ClusterCache {
         let text: String
         if record.isScheduled, !record.shouldRun {
             guard self.hasWaitingTick(key, record, at: now) else { return nil }
-            text = "a scheduled run is due, but \(Self.noMatchingHostReason)"
+            text = "a scheduled run is due, but \(self.noHostReason(job.spec.placement))"
         } else {
             guard !job.spec.placement.require.isEmpty else { return nil }
-            text = Self.noMatchingHostReason
+            text = self.noHostReason(job.spec.placement)
         }
         return KeyAlert(.waiting, token: record.token, host: nil, text)
     }
 
     /// Returns whether it is certain that no available host satisfies the job's placement.
     package func fitsNowhere(_ spec: JobSpec, _ candidates: [PlacementOrder.Candidate]?) -> Bool {
-        candidates?.contains { PlacementOrder.isEligible($0, spec.placement) } == false
+        candidates.map { self.hasHost(for: spec.placement, among: $0) } == false
             && self.health.status.quorum.isAvailable
+    }
+
+    /// Returns whether a host can take work, given those that accept jobs.
+    package func hasHost(for placement: Placement, among accepting: [PlacementOrder.Candidate])
+        -> Bool
+    {
+        self.candidates(for: placement, among: accepting).contains {
+            PlacementOrder.isEligible($0, placement)
+        }
     }
 
     /// Returns whether a tick has been due for longer than `limit` without any host deciding it.
@@ -89,8 +112,10 @@ extension ClusterCache {
                 after: max(state.decidedThrough, calendar.tick(dueAt: state.since)))
         else { return false }
         var oldest = tick
-        if let last = state.outcomes.last, last.kind == .missed(.dependency),
-            self.unmetDependency(of: key, record) != nil
+        if let last = state.outcomes.last,
+            last.kind == .missed(.drained)
+                || last.kind == .missed(.dependency)
+                    && self.unmetDependency(of: key, record, at: time) != nil
         {
             oldest = last.first
         }

@@ -44,7 +44,9 @@ extension ClusterCache {
         case .waiting:
             if let obstacle = self.derivedAlert(of: key, record, candidates, at: now) {
                 // A tick gets as much time as a service to wait for a dependency in progress.
-                let mayWait = self.unmetDependency(of: key, record)?.needsOperator == false
+                let mayWait =
+                    self.unmetDependency(of: key, record, at: self.clusterTime(at: now))?
+                    .needsOperator == false
                 guard mayWait, !record.shouldRun else { return obstacle }
                 return self.hasWaitingTick(key, record, longerThan: Self.startGrace, at: now)
                     ? obstacle : nil

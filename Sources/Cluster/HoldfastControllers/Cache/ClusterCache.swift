@@ -162,13 +162,32 @@ package struct ClusterCache: Sendable {
     /// Returns the members that have an open session and accept jobs.
     package func candidates(at now: EventTime) -> [PlacementOrder.Candidate] {
         let time = self.clusterTime(at: now)
-        return self.hosts.compactMap { host in
-            guard self.hostRecords[host]?.isDrained(at: time) != true, !self.isWitness(host) else {
-                return nil
-            }
-            guard let details = self.sessions[host]?.record.details else { return nil }
-            let labels = details.labels.map { Label(name: $0.name, value: $0.value) }
-            return PlacementOrder.Candidate(host: host, labels: labels)
+        return self.servers { $0.isOpen && $1?.isDrained(at: time) != true }
+    }
+
+    /// Returns the hosts among which work is placed, given those that accept jobs.
+    ///
+    /// They include the drained hosts if the others that could do the work are down (C9).
+    package func candidates(
+        for placement: Placement, among accepting: [PlacementOrder.Candidate]
+    ) -> [PlacementOrder.Candidate] {
+        guard !accepting.contains(where: { PlacementOrder.isEligible($0, placement) }) else {
+            return accepting
+        }
+        let down = self.servers { !$0.isOpen && $1?.isDrained(at: self.health.clusterTime) != true }
+        return PlacementOrder.needsDrainedHosts(placement, undrained: down) { _ in false }
+            ? self.servers { session, _ in session.isOpen } : accepting
+    }
+
+    /// Returns the members that run jobs and whose records satisfy a condition.
+    func servers(where isIncluded: (SessionRecord, HostRecord?) -> Bool) -> [PlacementOrder
+        .Candidate]
+    {
+        self.hosts.compactMap { host in
+            guard let session = self.sessions[host]?.record, !self.isWitness(host),
+                isIncluded(session, self.hostRecords[host])
+            else { return nil }
+            return session.candidate(host)
         }
     }
 

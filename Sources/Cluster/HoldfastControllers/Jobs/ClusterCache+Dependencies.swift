@@ -9,15 +9,24 @@ extension ClusterCache {
     private static let cycleSearchLimit = 256
 
     /// Returns the dependencies for which a job without a run waits, most serious first.
-    package func unmetDependencies(of key: Key, _ record: KeyRecord) -> [UnmetDependency] {
-        guard record.holder == nil, let spec = record.job?.spec else { return [] }
-        let unmet = self.unmet(among: spec.dependencies)
+    package func unmetDependencies(of key: Key, _ record: KeyRecord, at time: WallTime)
+        -> [UnmetDependency]
+    {
+        guard record.holder == nil, let spec = record.job?.spec, !spec.dependencies.isEmpty else {
+            return []
+        }
+        let dueTick = self.calendars[key].flatMap { $0.latestTick(through: $0.tick(dueAt: time)) }
+        let unmet = self.unmet(
+            among: spec.dependencies,
+            forTick: record.tickForDependencies(record.schedule?.run == nil ? dueTick : nil))
         guard !unmet.isEmpty, let cycle = self.cycle(through: key, spec) else { return unmet }
         return [cycle] + unmet.filter { $0.key != cycle.key }
     }
 
-    package func unmetDependency(of key: Key, _ record: KeyRecord) -> UnmetDependency? {
-        self.unmetDependencies(of: key, record).first
+    package func unmetDependency(of key: Key, _ record: KeyRecord, at time: WallTime)
+        -> UnmetDependency?
+    {
+        self.unmetDependencies(of: key, record, at: time).first
     }
 
     /// Returns why a job could not start again if its run ended now, most serious first.
@@ -57,10 +66,14 @@ extension ClusterCache {
         return self.restartObstacles(of: key, spec)
     }
 
-    private func unmet(among dependencies: [Key]) -> [UnmetDependency] {
+    private func unmet(among dependencies: [Key], forTick tick: WallTime? = nil)
+        -> [UnmetDependency]
+    {
         let unmet = dependencies.compactMap { key -> UnmetDependency? in
             let record = self.keys[key]?.record ?? (self.isComplete ? KeyRecord() : nil)
-            return record?.reasonToWait(self.isClosed).map { UnmetDependency(key: key, reason: $0) }
+            return record?.reasonToWait(forTick: tick, self.calendars[key], self.isClosed).map {
+                UnmetDependency(key: key, reason: $0)
+            }
         }
         return unmet.filter(\.needsOperator) + unmet.filter { !$0.needsOperator }
     }

@@ -20,11 +20,14 @@ package struct JobRevision: Hashable, Sendable {
     /// The definition in the form in which the API returns it, or `nil` if it is too large to keep.
     package var job: JSON?
     package var role: JobRole
+    /// Whether the definition is a one-time job that had succeeded when it was replaced.
+    package var isComplete: Bool
 
     package init(
         number: UInt64, status: Status, applied: String, set: String? = nil, job: JSON?,
-        role: JobRole = .administrator
+        role: JobRole = .administrator, isComplete: Bool = false
     ) {
+        self.isComplete = isComplete
         self.role = role
         self.number = number
         self.status = status
@@ -48,7 +51,8 @@ package struct JobRevision: Hashable, Sendable {
             return JobRevision(
                 number: number, status: status, applied: applied, set: text("set"),
                 job: item["job"],
-                role: item["operator"] == nil ? .administrator : .operator
+                role: item["operator"] == nil ? .administrator : .operator,
+                isComplete: item["complete"] != nil
             )
         }
     }
@@ -59,6 +63,7 @@ package struct JobRevision: Hashable, Sendable {
                 "number": .integer($0.number), "status": .string($0.status.rawValue),
                 "applied": .string($0.applied), "set": $0.set.map(JSON.string), "job": $0.job,
                 "operator": $0.role == .operator ? .bool(true) : nil,
+                "complete": $0.isComplete ? .bool(true) : nil,
             ])
         }
         return JSON.array(items).serialized()

@@ -13,7 +13,8 @@ package struct QueueController: Controller {
     /// Any of them may be stale.
     package struct CachedState {
         var tasks: [Key: TaskIndex]
-        var hosts: [PlacementOrder.Candidate]
+        /// Returns the hosts among which the tasks of a queue are placed.
+        var hosts: (Placement) -> [PlacementOrder.Candidate]
         var entry: (EntryID) -> EntryRecord?
         var key: (Key) -> KeyRecord?
         var recoveryBase: Token
@@ -22,7 +23,7 @@ package struct QueueController: Controller {
         var roundTrip = Duration.zero
 
         package init(
-            tasks: [Key: TaskIndex], hosts: [PlacementOrder.Candidate],
+            tasks: [Key: TaskIndex], hosts: @escaping (Placement) -> [PlacementOrder.Candidate],
             configuration: ClusterConfiguration?,
             isReachable: (HostName) -> Bool = { _ in true },
             entry: @escaping (EntryID) -> EntryRecord?, key: @escaping (Key) -> KeyRecord?
@@ -98,8 +99,9 @@ package struct QueueController: Controller {
             self.standBy()
             return []
         }
+        let accepting = cache.candidates(at: now)
         var state = CachedState(
-            tasks: cache.tasks, hosts: cache.candidates(at: now),
+            tasks: cache.tasks, hosts: { cache.candidates(for: $0, among: accepting) },
             configuration: cache.configuration,
             isReachable: { $0 == cache.host || !cache.isUnreachable($0, at: now) },
             entry: { cache.entries[$0]?.record }, key: { cache.keys[$0]?.record })
@@ -133,7 +135,8 @@ package struct QueueController: Controller {
                 continue
             }
             var queue = QueueDispatcher.Snapshot(
-                queue: record?.job, index: index, hosts: cache.hosts, entry: cache.entry,
+                queue: record?.job, index: index,
+                hosts: cache.hosts(record?.job?.spec.placement ?? Placement()), entry: cache.entry,
                 slot: cache.key)
             (queue.recoveryBase, queue.voters) = (cache.recoveryBase, cache.voters)
             queue.roundTrip = cache.roundTrip

@@ -5,18 +5,20 @@ import HoldfastRecords
 /// Delays the start of a job until the jobs in its `depends_on` allow it (C17).
 extension Node {
     /// Returns the dependencies that keep a job from starting, according to the cache.
-    func unmetDependencies(of record: KeyRecord) -> [UnmetDependency] {
+    func unmetDependencies(of record: KeyRecord, forTick tick: WallTime? = nil) -> [UnmetDependency]
+    {
         // mutant c17StartWaits: return []
         guard record.job?.spec.dependencies.isEmpty == false else { return [] }
         return record.unmetDependencies(
-            record: { self.learner.keys[$0]?.record }, isClosed: self.isOver)
+            forTick: tick, record: { self.learner.keys[$0]?.record },
+            calendar: { self.calendar(of: $0) }, isClosed: self.isOver)
     }
 
     /// Returns the dependencies that keep a job from starting, and starts those that are on demand.
     ///
     /// - Returns: `nil` if this host must first read the dependencies. `retry` fires after that.
     mutating func checkDependencies(
-        of key: Key, _ record: KeyRecord, retry: TimerName
+        of key: Key, _ record: KeyRecord, forTick tick: WallTime? = nil, retry: TimerName
     ) -> [UnmetDependency]? {
         guard let dependencies = record.job?.spec.dependencies, !dependencies.isEmpty else {
             return []
@@ -31,7 +33,7 @@ extension Node {
             }
             return nil
         }
-        let unmet = self.unmetDependencies(of: record)
+        let unmet = self.unmetDependencies(of: record, forTick: tick)
         for dependency in unmet where dependency.reason == .notStarted {
             let register = RegisterID.key(dependency.key)
             guard !self.proposals.isQueued(.startDependency, at: register) else { continue }

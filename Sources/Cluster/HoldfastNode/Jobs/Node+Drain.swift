@@ -1,5 +1,6 @@
-import HoldfastCore
-import HoldfastRecords
+package import HoldfastCore
+package import HoldfastRecords
+package import HoldfastSessions
 
 /// Drains hosts and hands their services over to other hosts (C9).
 extension Node {
@@ -9,7 +10,7 @@ extension Node {
     private static let clockRetryMilliseconds: Int64 = 100
     private static let drainStepInterval = Duration.milliseconds(100)
 
-    /// Whether this host accepts no new work, because it is drained or is a witness.
+    /// Whether this host is drained or is a witness.
     var isDrained: Bool { self.drainedHosts.contains(self.settings.host) || self.isWitness }
 
     /// Whether this host only votes, and never runs a job (M18).
@@ -181,12 +182,51 @@ extension Node {
             placement)
     }
 
-    /// Returns whether a service may restart on this drained host, because it has run before and
-    /// matches no other host.
-    func mayRestartWhileDrained(_ record: KeyRecord, last: RunOutcome?) -> Bool {
-        guard self.isDrained, !self.isWitness, record.isMovable, last != nil,
-            let placement = record.job?.spec.placement
-        else { return false }
-        return self.matchesLocalHost(placement) && !self.hasAlternativeHost(for: placement)
+    // MARK: The last resort
+
+    /// Returns the hosts among which work is placed.
+    ///
+    /// They include the drained hosts if no other host can do the work. A service that has run before
+    /// (`isRestart`) also returns to a drained host if every eligible host is drained.
+    package func candidates(for placement: Placement, isRestart: Bool = false) -> [PlacementOrder
+        .Candidate]
+    {
+        guard !self.drainedHosts.isEmpty else { return self.liveHosts }
+        func isUp(_ host: HostName) -> Bool {
+            self.learner.sessions[host]?.record.isOpen == true
+                && (!self.isDown(host) || self.outbox.brokenLinks[host] != nil)
+        }
+        let accepting = self.candidates
+        if accepting.contains(where: { PlacementOrder.isEligible($0, placement) && isUp($0.host) })
+        {
+            return accepting
+        }
+        let undrained = self.hosts.filter {
+            !self.drainedHosts.contains($0) && !self.membership.witnesses.contains($0)
+                && self.membership.record(of: $0)?.isMember != false
+        }.compactMap { self.learner.sessions[$0]?.record.candidate($0) }
+        return isRestart
+            || PlacementOrder.needsDrainedHosts(placement, undrained: undrained, isUp: isUp)
+            ? self.liveHosts : accepting
+    }
+
+    /// Returns the hosts among which a job's next run is placed, after the run `last`.
+    func candidates(for record: KeyRecord, last: RunOutcome? = nil) -> [PlacementOrder.Candidate] {
+        guard !self.drainedHosts.isEmpty else { return self.liveHosts }
+        return self.candidates(
+            for: record.job?.spec.placement ?? Placement(),
+            isRestart: record.isMovable && (last != nil || record.lastOutcome != nil))
+    }
+
+    /// Returns whether this host takes new work, given the hosts among which it is placed.
+    func acceptsWork(among candidates: @autoclosure () -> [PlacementOrder.Candidate]) -> Bool {
+        !self.isDrained || candidates().contains { $0.host == self.settings.host }
+    }
+}
+
+extension SessionRecord {
+    /// Returns the session's host with its last known labels.
+    package func candidate(_ host: HostName) -> PlacementOrder.Candidate {
+        .init(host: host, labels: self.labels.map { Label(name: $0.name, value: $0.value) })
     }
 }

@@ -110,18 +110,15 @@ extension Node {
         let mayBegin = isHeld || record.canStart(at: self.wall)
         if self.mayOffer(key) || mayBegin && self.takesOverOffer(key, claimableFor: waited - delay)
         {
-            // A service that matches only drained hosts restarts on one of them (C9).
             self.offer(
-                key,
-                to: order.hosts.isEmpty
-                    ? ClaimOrder(hosts: record.placementOrder(self.liveHosts, for: key)) : order,
-                claimableFor: mayBegin ? waited - delay : .zero, waited: waited)
+                key, to: order, claimableFor: mayBegin ? waited - delay : .zero, waited: waited)
             if mayBegin { self.offerAgain(key, to: order, after: delay - waited) }
         }
-        guard let rank = self.claimRank(in: order.hosts, record, last: last) else {
+        guard order.hosts.contains(self.settings.host) else {
             self.outbox.timers.cancel(.claim(key))
             return
         }
+        let rank = self.rank(among: order.hosts)
         // mutant c6RankDelay: 0
         let cappedRank = min(self.claimShares.offered[key]?.rank ?? rank, Self.rankLimit)
         var due = delay - waited
@@ -232,13 +229,6 @@ extension Node {
         return record.task == nil && !record.mayBackOffAfterLoss
             && (placement.require.isEmpty
                 || self.liveHosts.contains { PlacementOrder.isEligible($0, placement) })
-    }
-
-    /// Returns the number of hosts that try to claim the key before this host, or `nil` if this
-    /// host does not try.
-    private func claimRank(in order: [HostName], _ record: KeyRecord, last: RunOutcome?) -> Int? {
-        if order.contains(self.settings.host) { return self.rank(among: order) }
-        return self.mayRestartWhileDrained(record, last: last) ? Self.rankLimit : nil
     }
 
     /// The members whose session is known to be open, with their labels, except for witnesses.
@@ -362,10 +352,7 @@ extension Node {
         // was in flight.
         // mutant c6PlacementIsRechecked: true
         let fits = self.matchesLocalHost(job.spec.placement)
-        guard fits, !self.isDrained || self.mayRestartWhileDrained(record, last: record.lastOutcome)
-        else {
-            return nil
-        }
+        guard fits, self.acceptsWork(among: self.candidates(for: record)) else { return nil }
         // C17: so may its dependencies.
         guard self.unmetDependencies(of: record).isEmpty else { return nil }
         return self.spec(of: job, in: record)
@@ -423,10 +410,11 @@ extension Node {
         _ key: Key, _ token: Token, _ nonce: Nonce, _ runExit: KeyRecordChange.ExitReport
     ) {
         var runExit = runExit
-        runExit.hasUntriedHost =
-            self.learner.keys[key]?.record.hasUntriedHost(
-                among: self.candidates.filter { self.isUp($0.host) }, besides: self.settings.host)
-            ?? false
+        if let record = self.learner.keys[key]?.record {
+            let hosts = self.candidates(for: record.job?.spec.placement ?? Placement())
+            runExit.hasUntriedHost = record.hasUntriedHost(
+                among: hosts.filter { self.isUp($0.host) }, besides: self.settings.host)
+        }
         let change = KeyRecordChange.free(nonce: nonce, runExit)
         guard let spec = self.nextJob(of: key, after: change) else {
             return self.submitAfterTicks(

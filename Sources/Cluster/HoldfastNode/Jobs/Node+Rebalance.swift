@@ -61,16 +61,13 @@ extension Node {
             guard count < self.settings.stepLimit else { return false }
             count += 1
             next = key
-            guard let holder = cached.record.holder, cached.record.isMovable,
-                !self.isOver(holder.session), let spec = cached.record.job?.spec,
-                // Moving a job that runs to completion would restart its work. `spread` asks for it.
-                [.always, .onHostLoss].contains(spec.restart.condition)
-                    || spec.placement.spreadTemplate(of: key) != nil
+            guard let holder = cached.record.holder, cached.record.countsAsLoad,
+                !self.isOver(holder.session), let spec = cached.record.job?.spec
             else { return true }
             rebalance.plan.add(
                 ServiceRebalancePlan.Service(
                     key: key, host: holder.session.host, placement: spec.placement,
-                    failures: cached.record.hostFailures))
+                    failures: cached.record.hostFailures, isMovable: cached.record.isMovable))
             return true
         }
         self.visitCount += count

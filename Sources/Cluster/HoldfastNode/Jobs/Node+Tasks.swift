@@ -60,7 +60,10 @@ extension Node {
             self.matchesLocalHost(queue.spec.placement)
         else { return nil }
         // mutant c22StoppedQueueStartsNothing: true
-        guard queue.isWanted, !self.isDrained else { return nil }
+        guard queue.isWanted else { return nil }
+        guard self.acceptsWork(among: self.candidates(for: queue.spec.placement)) else {
+            return nil
+        }
         // mutant c26HostObeysPause: true
         guard !queueRecord.isQueuePaused(at: self.wall) else { return nil }
         self.assignedTasks.remove(name.entry)

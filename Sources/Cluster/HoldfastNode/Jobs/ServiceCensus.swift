@@ -38,12 +38,8 @@ struct ServiceCensus: Sendable {
     private var sessions: [HostName: SessionRecord] = [:]
 
     /// Returns the groups in which a job counts.
-    ///
-    /// There are none for ticks, tasks and attached runs, which are short.
     static func groups(of key: Key, _ record: KeyRecord) -> [Group] {
-        guard record.shouldRun, let spec = record.job?.spec, spec.schedule == nil, spec.task == nil,
-            spec.plan.attachSecret == nil
-        else { return [] }
+        guard record.countsAsLoad, let spec = record.job?.spec else { return [] }
         return [.all, .alike(spec.placement, dependencies: spec.dependencies)]
             + (spec.placement.spreadTemplate(of: key).map { [.instances(of: $0)] } ?? [])
     }

@@ -8,10 +8,12 @@ import HoldfastSessions
 extension Node {
     private static let advanceDelay = Duration.milliseconds(60)
 
-    private var lockView: Locks.View {
+    var lockView: Locks.View {
         Locks.View(
             session: self.localSessionID, guardHello: self.session.guardLink?.hello,
-            mayLaunch: self.mayLaunch, drainedJobs: self.isDrained ? self.runs.processes : nil,
+            mayLaunch: self.mayLaunch,
+            drainedJobs: self.acceptsWork(among: self.candidates(for: Placement()))
+                ? nil : self.runs.processes,
             local: self.localView)
     }
 

@@ -7,7 +7,7 @@ import HoldfastSessions
 ///
 /// Each frame contains exactly one envelope.
 extension Envelope {
-    private static let format: UInt8 = 8
+    private static let format: UInt8 = 9
 
     package var bytes: [UInt8] {
         var out = ByteWriter(reserving: 128 + 256 * self.messages.count)

@@ -37,6 +37,8 @@ extension Node {
         guard self.calendars.didLoadZone(name, rules, failure: failure, &self.outbox) else {
             return
         }
+        // A tick may wait for a dependency whose calendar was unknown.
+        self.placementVersion += 1
         self.startScan(of: .schedules)
     }
 
@@ -294,8 +296,16 @@ extension Node {
             // The offer is repeated occasionally, because a message may be lost.
             isForced || !self.observerFeed.isOffered(key) || self.outbox.randomness.next() % 8 == 0
         else { return }
-        let order = record.placementOrder(self.candidates, for: key)
-        self.offer(key, to: ClaimOrder(hosts: order), claimableFor: .zero, waited: .zero)
+        let order = ClaimOrder(hosts: self.tickOrder(key, record))
+        self.offer(key, to: order, claimableFor: .zero, waited: .zero)
+    }
+
+    /// Returns the hosts that decide a job's ticks, best first.
+    ///
+    /// If all eligible hosts are drained, they record the ticks that are missed for that reason (C9).
+    private func tickOrder(_ key: Key, _ record: KeyRecord) -> [HostName] {
+        let order = record.placementOrder(self.candidates(for: record), for: key)
+        return order.isEmpty ? record.placementOrder(self.liveHosts, for: key) : order
     }
 
     /// Returns how long this host leaves the next tick to higher-ranked hosts, or `nil` if this
@@ -303,7 +313,7 @@ extension Node {
     ///
     /// The key's holder ranks first.
     private func tickDelay(_ key: Key, _ record: KeyRecord) -> Duration? {
-        var order = record.placementOrder(self.candidates, for: key).filter {
+        var order = self.tickOrder(key, record).filter {
             !self.isDown($0) || self.outbox.brokenLinks[$0] != nil
         }
         guard order.contains(self.settings.host) else { return nil }
@@ -343,12 +353,17 @@ extension Node {
             self.setTickTimer(key, cached.record)
             return
         }
-        guard let unmet = self.checkDependencies(of: key, cached.record, retry: .tick(key)) else {
+        guard
+            let unmet = self.checkDependencies(
+                of: key, cached.record, forTick: plan.through, retry: .tick(key))
+        else {
             return
         }
-        if !unmet.isEmpty {
+        let isHeldByDrain = !self.acceptsWork(among: self.candidates(for: cached.record))
+        if isHeldByDrain, self.tickDelay(key, cached.record) == nil { return }
+        if isHeldByDrain || !unmet.isEmpty {
             if plan.missed.isEmpty { return self.awaitMissedTick(key, plan, calendar) }
-            plan = plan.waitingForDependencies
+            plan = plan.waiting(for: isHeldByDrain ? .drained : .dependency)
         }
         // C21: the tick must not overlap a run that has ended.
         // mutant c21EndPrecedesNextTick: ()
@@ -361,7 +376,7 @@ extension Node {
             for: .claim(key, nonce), within: .seconds(2))
     }
 
-    /// Sets the timer of a key whose due ticks wait for a dependency (C17).
+    /// Sets the timer of a key whose due ticks wait for a dependency (C17) or for the end of a drain (C9).
     ///
     /// It fires when the oldest of them is too old, or when the next tick is due.
     private mutating func awaitMissedTick(

@@ -1,3 +1,4 @@
+import HoldfastCalendar
 package import HoldfastCore
 
 /// A job in `depends_on` that keeps its dependent from starting (C17).
@@ -5,10 +6,14 @@ package struct UnmetDependency: Hashable, Sendable {
     package enum Reason: Hashable, Sendable {
         /// The dependency is a service that is not ready.
         case notReady
-        /// The dependency has yet to succeed under its present definition.
+        /// The dependency has yet to succeed.
         case notFinished
         /// The dependency has a schedule, is not running, and has yet to succeed.
         case awaitsTick
+        /// A tick waits for the latest tick of a scheduled dependency, which has yet to end.
+        case tickInProgress
+        /// A tick waits for a scheduled dependency whose latest tick has failed or did not run.
+        case tickFailed
         /// The dependency starts on demand, and nothing has started it.
         case notStarted
         case stopped
@@ -25,8 +30,8 @@ package struct UnmetDependency: Hashable, Sendable {
     /// Whether the dependency stays unmet until a user acts.
     package var needsOperator: Bool {
         switch self.reason {
-        case .stopped, .failed, .missing, .cycle: true
-        case .notReady, .notFinished, .awaitsTick, .notStarted: false
+        case .stopped, .failed, .missing, .cycle, .tickFailed: true
+        case .notReady, .notFinished, .awaitsTick, .notStarted, .tickInProgress: false
         }
     }
 
@@ -38,6 +43,8 @@ package struct UnmetDependency: Hashable, Sendable {
         case .notReady, .notStarted: "waiting for \(self.key)"
         case .notFinished: "waiting for \(self.key) to finish (set 'ready' if it is a service)"
         case .awaitsTick: "waiting for a scheduled run of \(self.key) to succeed"
+        case .tickInProgress: "waiting for the latest tick of \(self.key) to succeed"
+        case .tickFailed: "waiting for \(self.key), whose latest tick did not succeed"
         case .stopped: "waiting for \(self.key), which is stopped"
         case .failed: "waiting for \(self.key), which has failed"
         case .missing: "waiting for \(self.key), which does not exist"
@@ -56,40 +63,108 @@ extension JobSpec {
         let plan = self.plan
         return plan.ready != nil || plan.health != nil || plan.pidFile != nil
     }
+
+    /// Whether the job runs until it has succeeded once, as a migration does.
+    package var isOneTime: Bool { self.schedule == nil && self.hasOwnProcess && !self.isService }
 }
 
 extension KeyRecord {
     /// Whether any run of the job's present definition has succeeded.
     private var hasSucceeded: Bool {
         // mutant c17PresentDefinition: self.totals?.lastSuccessAt != nil
-        let hasSucceeded = self.totals?.definitionRuns.hasSucceeded == true
-        // mutant c17SuccessIsKept: if self.lastOutcome?.status != .succeeded { return false }
-        return hasSucceeded
+        self.totals?.definitionRuns.hasSucceeded == true
+    }
+
+    /// Whether any run of the job has succeeded, under any definition.
+    package var hasEverSucceeded: Bool {
+        // mutant c17SuccessIsKept: self.lastOutcome?.status == .succeeded
+        self.totals?.lastSuccessAt != nil
+    }
+
+    /// Whether this is a one-time job that has done its work under its present definition.
+    ///
+    /// A job that may restart, and was started again, may be a service without a readiness check.
+    package var isComplete: Bool {
+        self.job?.spec.isOneTime == true && self.hasSucceeded
+            && (self.job?.spec.restart.condition == .never || !self.shouldRun)
+    }
+
+    /// Whether this is a one-time job that has yet to succeed under its present definition.
+    package var awaitsSuccess: Bool { self.job?.spec.isOneTime == true && !self.hasSucceeded }
+
+    /// Returns whether a new definition of a dependent must wait until this job has succeeded (C17).
+    ///
+    /// A dependent that is not defined yet waits by itself, unless an earlier definition may satisfy it.
+    package func delaysChange(ofDependent dependent: JobDefinition?) -> Bool {
+        let hasEarlierRun = self.holder != nil && self.token <= self.definitionToken
+        return self.awaitsSuccess && (dependent != nil || self.hasEverSucceeded || hasEarlierRun)
+    }
+
+    /// Marks a definition that has just been restored as complete, so that it does not run again.
+    mutating func restoreSuccess(at time: WallTime) {
+        var totals = self.totals ?? RunTotals()
+        totals.definitionRuns.hasSucceeded = true
+        totals.lastSuccessAt = totals.lastSuccessAt ?? time
+        (self.totals, self.lastOutcome, self.idleReason) = (totals, nil, .finished)
     }
 
     /// Returns the dependencies that keep this job from starting, in the order of their keys.
     ///
     /// - Parameters:
+    ///   - tick: The tick that would start, or `nil` for the job's present run.
     ///   - record: Returns the known record of a key.
+    ///   - calendar: Returns the calendar of a scheduled dependency.
     ///   - isClosed: Returns whether a session is known to be closed.
     /// - Returns: An empty list if the job may start.
     package func unmetDependencies(
-        record: (Key) -> KeyRecord?, isClosed: (SessionID) -> Bool
+        forTick tick: WallTime? = nil, record: (Key) -> KeyRecord?,
+        calendar: (Key) -> TickCalendar? = { _ in nil }, isClosed: (SessionID) -> Bool
     ) -> [UnmetDependency] {
-        (self.job?.spec.dependencies ?? []).compactMap { key in
-            (record(key) ?? KeyRecord()).reasonToWait(isClosed).map {
+        let tick = self.tickForDependencies(tick)
+        return (self.job?.spec.dependencies ?? []).compactMap { key in
+            (record(key) ?? KeyRecord()).reasonToWait(forTick: tick, calendar(key), isClosed).map {
                 UnmetDependency(key: key, reason: $0)
             }
         }
     }
 
-    /// Returns why the dependents of this job must wait, or `nil` if they may start.
-    package func reasonToWait(_ isClosed: (SessionID) -> Bool) -> UnmetDependency.Reason? {
+    /// Returns the tick whose start the dependencies decide: `due`, or else the one that is decided.
+    ///
+    /// It is `nil` for a run that a user has requested, which does not wait for the latest ticks.
+    package func tickForDependencies(_ due: WallTime?) -> WallTime? {
+        guard self.isScheduled else { return nil }
+        return due ?? self.schedule?.run.flatMap { $0.isManual ? nil : $0.tick }
+    }
+
+    /// Returns why a tick of another job must wait for this scheduled job, or `nil` if it may start.
+    private func reasonToDelay(_ tick: WallTime, _ calendar: TickCalendar?) -> UnmetDependency
+        .Reason?
+    {
+        guard let state = self.schedule, let calendar,
+            calendar.definition == self.job?.spec.schedule
+        else { return .tickInProgress }
+        let latest = calendar.latestTick(through: tick)
+        // mutant c17TickWaitsForLatest: true
+        let hasSucceeded = state.hasSucceeded(since: latest)
+        if hasSucceeded, self.hasEverSucceeded { return nil }
+        guard self.job?.isWanted == true else { return .stopped }
+        let isUndecided = latest.map { $0 > state.decidedThrough } ?? false
+        return state.run != nil || isUndecided && state.held == nil && state.pause(at: tick) == nil
+            ? .tickInProgress : .tickFailed
+    }
+
+    /// Returns why a dependent of this job must wait, or `nil` if it may start.
+    ///
+    /// `tick` is the dependent's tick, if it has a schedule. `calendar` belongs to this job.
+    package func reasonToWait(
+        forTick tick: WallTime?, _ calendar: TickCalendar?, _ isClosed: (SessionID) -> Bool
+    ) -> UnmetDependency.Reason? {
+        if let tick, self.isScheduled { return self.reasonToDelay(tick, calendar) }
         guard let job = self.job else { return .missing }
-        if self.hasSucceeded {
-            guard job.spec.isService else { return nil }
-            // A service satisfies its dependents without running only if it has finished its work.
-            if self.idleReason == .finished, self.lastOutcome?.status == .succeeded { return nil }
+        if !job.spec.isService, self.hasEverSucceeded { return nil }
+        // A service satisfies its dependents without running only if it has finished its work.
+        if self.hasSucceeded, self.idleReason == .finished, self.lastOutcome?.status == .succeeded {
+            return nil
         }
         guard job.isWanted else { return job.canStartOnDemand ? .notStarted : .stopped }
         guard self.idleReason == .none else { return .failed }
@@ -104,6 +179,21 @@ extension KeyRecord {
         // mutant c16StoppingIsNotReady: false
         let isStopping = holder.isStopping
         return holder.isReady && !isStopping ? nil : .notReady
+    }
+}
+
+extension ScheduleState {
+    /// Returns whether the last run that ended has succeeded, and stands for `tick` or a later one.
+    ///
+    /// A run also stands for the ticks that were skipped before it ended, and for the past ticks of a
+    /// schedule that was defined after it.
+    fileprivate func hasSucceeded(since tick: WallTime?) -> Bool {
+        let index = self.outcomes.lastIndex { if case .ended = $0.kind { true } else { false } }
+        guard let index, case .ended(let run) = self.outcomes[index].kind, run.status == .succeeded
+        else { return false }
+        guard let tick, max(self.outcomes[index].last, run.startedAt) < tick else { return true }
+        return tick <= self.decidedThrough && !self.pendingTicks.contains(tick)
+            && self.outcomes[(index + 1)...].allSatisfy { $0.kind == .redefined }
     }
 }
 

@@ -38,6 +38,8 @@ package struct JobUpdate: Hashable, Sendable {
     package var expectedRevision: UInt64
     /// The last revision number of a deleted job with this key, after which the numbers continue.
     package var revisionFloor: UInt64
+    /// Whether `spec` is a one-time job that has succeeded before, and must not run again.
+    package var isComplete = false
 
     package init(
         _ spec: JobSpec?, set: String? = nil, replacing expectedRevision: UInt64,
@@ -82,6 +84,7 @@ package struct JobUpdate: Hashable, Sendable {
         }
         guard isExpected else { return .keep(.conflict) }
         next.job?.revision = revision
+        if self.isComplete { next.restoreSuccess(at: record.totals?.lastSuccessAt ?? now) }
         return .write(next)
     }
 }
@@ -103,6 +106,7 @@ extension ByteWriter {
         self.write(update.set) { $0.write($1) }
         self.write(update.expectedRevision)
         self.write(update.revisionFloor)
+        self.write(update.isComplete)
     }
 }
 
@@ -113,9 +117,11 @@ extension ByteReader {
     }
 
     mutating func jobUpdate() throws(WireFormatError) -> JobUpdate {
-        JobUpdate(
+        var update = JobUpdate(
             try self.bool() ? try self.jobSpec() : nil, set: try self.jobSet(),
             replacing: try self.counter(), above: try self.counter())
+        update.isComplete = try self.bool()
+        return update
     }
 
     private mutating func jobSet() throws(WireFormatError) -> String? {

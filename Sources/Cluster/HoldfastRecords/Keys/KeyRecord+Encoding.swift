@@ -4,7 +4,7 @@ package import HoldfastCore
 ///
 /// A host that finds an unknown format does not interpret the record, and applies no change to it.
 extension KeyRecord {
-    private static let format: UInt8 = 10
+    private static let format: UInt8 = 11
 
     package var bytes: [UInt8] {
         var out = ByteWriter(reserving: 256)

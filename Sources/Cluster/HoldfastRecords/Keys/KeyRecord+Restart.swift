@@ -18,6 +18,7 @@ extension KeyRecord {
     /// (C3).
     mutating func endHolding(_ holder: Holder, _ report: KeyRecordChange.ExitReport) {
         defer { self.addLastRunToTotals(of: holder) }
+        let wasComplete = self.isComplete
         self.holder = nil
         if report.termination != .neverStarted { self.losses = 0 }
         var details = report.details
@@ -68,7 +69,8 @@ extension KeyRecord {
         }
         // C11: only the queue decides whether a task runs again.
         if job.spec.task != nil { self.idleReason = .finished }
-        if report.termination == .neverStarted {
+        if report.termination == .neverStarted, holder.generation == job.generation || !wasComplete
+        {
             // No process was executed, so the job must still run, regardless of its restart policy.
             self.idleReason = .none
             if report.cause != .spontaneous { self.delay = .zero }

@@ -117,12 +117,20 @@ package struct KeyRecord: Hashable, Sendable {
         return job.spec.schedule == nil || self.schedule?.shouldRun == true
     }
 
+    /// Whether the job counts toward its host's load, for placement and for `holdfast balance`.
+    ///
+    /// Ticks, tasks and attached runs do not, because they are short.
+    package var countsAsLoad: Bool {
+        guard self.shouldRun, let spec = self.job?.spec else { return false }
+        return spec.schedule == nil && spec.task == nil && spec.plan.attachSecret == nil
+    }
+
     /// Whether the running job can move to another host.
     ///
     /// A scheduled run or a job that runs at most once cannot move, because it would not restart
     /// there.
     package var isMovable: Bool {
-        guard let job = self.job, self.shouldRun, job.spec.schedule == nil else { return false }
+        guard let job = self.job, self.countsAsLoad else { return false }
         // mutant c9AtMostOnceJobStays: true
         return job.spec.restart.condition != .never
     }

@@ -3,7 +3,7 @@ package import HoldfastCore
 /// A summary of all runs of a job, for monitoring and for `holdfast undo`.
 ///
 /// It is part of the job's record, so every host reports the same values, and they outlast the run
-/// history and agent restarts. It never decides whether the job runs.
+/// history and agent restarts. Its successes also decide whether dependents may start (C17).
 package struct RunTotals: Hashable, Sendable {
     /// The number of runs that ended without a request and were to be followed by another attempt.
     package var restartCount: UInt64

@@ -131,6 +131,21 @@ package enum PlacementOrder {
         placement.require.allSatisfy { Self.hasLabel(candidate, $0) }
     }
 
+    /// Returns whether drained hosts take work, because the others that could do it are down (C9).
+    ///
+    /// - Parameters:
+    ///   - placement: The placement of the work.
+    ///   - undrained: The hosts that are not drained, whether they are up or down.
+    ///   - isUp: Returns whether a host is up.
+    /// - Returns: `false` if every eligible host is drained.
+    package static func needsDrainedHosts(
+        _ placement: Placement, undrained: [Candidate], isUp: (HostName) -> Bool
+    ) -> Bool {
+        let eligible = undrained.filter { Self.isEligible($0, placement) }
+        // mutant c9DrainedHostIsLastResort: false
+        return !eligible.isEmpty && !eligible.contains { isUp($0.host) }
+    }
+
     private static func hasLabel(_ candidate: Candidate, _ label: Label) -> Bool {
         label == Label(name: "host", value: candidate.host.text)
             || candidate.labels.contains(label)
@@ -140,9 +155,15 @@ package enum PlacementOrder {
 extension Placement {
     /// Returns the name of the template whose instances `key` is kept apart from, if there is one.
     package func spreadTemplate(of key: Key) -> Key? {
-        guard self.spread != .none, let at = key.text.unicodeScalars.firstIndex(of: "@") else {
-            return nil
+        self.spread == .none ? nil : key.template
+    }
+}
+
+extension Key {
+    /// The template of an instance, such as `worker@` for `worker@1`.
+    package var template: Key? {
+        self.text.unicodeScalars.firstIndex(of: "@").flatMap {
+            try? Key(String(self.text.unicodeScalars[...$0]))
         }
-        return try? Key(String(key.text.unicodeScalars[...at]))
     }
 }

@@ -14,11 +14,14 @@ package struct ServiceRebalancePlan: Sendable {
         package var placement: Placement
         /// The hosts on which the service has failed, to which it is not moved (C15).
         package var failures: JobFailuresByHost
+        /// Whether the job may move, and does not only count toward its host's load.
+        package var isMovable: Bool
 
         package init(
             key: Key, host: HostName, placement: Placement,
-            failures: JobFailuresByHost = JobFailuresByHost()
+            failures: JobFailuresByHost = JobFailuresByHost(), isMovable: Bool = true
         ) {
+            self.isMovable = isMovable
             self.failures = failures
             self.key = key
             self.host = host
@@ -108,8 +111,9 @@ package struct ServiceRebalancePlan: Sendable {
             }
             let service = self.services[self.cursor]
             let current = self.targets[self.cursor]
-            let better =
+            let better: HostName? =
                 switch self.pass {
+                case _ where !service.isMovable: nil
                 case .topRanked: self.topRankedHost(for: service)
                 case .leastCrowded: self.leastCrowdedHost(for: service)
                 case .leastLoaded, .done: self.leastLoadedHost(for: service)

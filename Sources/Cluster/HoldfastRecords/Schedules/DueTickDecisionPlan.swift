@@ -44,12 +44,12 @@ package struct DueTickDecisionPlan: Hashable, Sendable {
 
     package var through: WallTime { self.due.last ?? self.missed.last?.last ?? self.after }
 
-    /// The plan for a job whose dependencies are unmet, which leaves the due ticks undecided (C17).
-    package var waitingForDependencies: DueTickDecisionPlan {
+    /// Returns the plan for a job that cannot start, which leaves the due ticks undecided (C9, C17).
+    package func waiting(for reason: TickOutcome.MissReason) -> DueTickDecisionPlan {
         var plan = self
         plan.due = []
         for index in plan.missed.indices where plan.missed[index].reason == .noHost {
-            plan.missed[index].reason = .dependency
+            plan.missed[index].reason = reason
         }
         return plan
     }

@@ -4,12 +4,12 @@ extension ByteCodec<JobSchedule> {
     /// Encodes a schedule as its rule, followed by numbered fields.
     static let schedule = Self { writer, schedule in
         switch schedule.rule {
-        case .cron(let text):
+        case .cron(let texts):
             writer.write(UInt8(1))
-            writer.write(text)
-        case .calendar(let text):
+            writer.write(list: texts) { $0.write($1) }
+        case .calendar(let texts):
             writer.write(UInt8(2))
-            writer.write(text)
+            writer.write(list: texts) { $0.write($1) }
         case .every(let period, let anchor):
             writer.write(UInt8(3))
             writer.write(period)
@@ -19,12 +19,20 @@ extension ByteCodec<JobSchedule> {
     } read: { (r) throws(WireFormatError) in
         let rule: JobSchedule.Rule
         switch try r.byte() {
-        case 1: rule = .cron(try r.text(limit: Limits.ruleBytes))
-        case 2: rule = .calendar(try r.text(limit: Limits.ruleBytes))
+        case 1: rule = .cron(try r.scheduleExpressions())
+        case 2: rule = .calendar(try r.scheduleExpressions())
         case 3: rule = .every(try r.configuredDuration(), anchor: try r.wallTime())
         default: throw .unknown
         }
         return try r.read(JobSchedule.fields, into: JobSchedule(rule))
+    }
+}
+
+extension ByteReader {
+    fileprivate mutating func scheduleExpressions() throws(WireFormatError) -> [String] {
+        try self.list(limit: Limits.ruleCount) { (r) throws(WireFormatError) in
+            try r.text(limit: Limits.ruleBytes)
+        }
     }
 }
 

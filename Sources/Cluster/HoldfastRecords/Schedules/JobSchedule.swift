@@ -6,11 +6,11 @@ package import HoldfastCore
 /// way, and the record shows the original definition.
 package struct JobSchedule: Hashable, Sendable {
     package enum Rule: Hashable, Sendable {
-        /// A cron expression with five fields, six fields starting with seconds, or a nickname such
+        /// Cron expressions with five fields, six fields starting with seconds, or a nickname such
         /// as `@daily`.
-        case cron(String)
-        /// A calendar expression in the syntax of systemd.time(7).
-        case calendar(String)
+        case cron([String])
+        /// Calendar expressions in the syntax of systemd.time(7).
+        case calendar([String])
         /// A fixed interval of at least one second, measured in elapsed time from an anchor.
         case every(Duration, anchor: WallTime)
     }
@@ -201,6 +201,8 @@ extension Limits {
     package static let noteBytes = 500
     /// The maximum size of a schedule expression.
     package static let ruleBytes = 500
+    /// The maximum number of expressions in one schedule.
+    package static let ruleCount = 16
 }
 
 extension JobSchedule {

@@ -202,8 +202,8 @@ package enum ScheduleChange: Hashable, Sendable {
         // remaining cases.
         guard next.holder == nil, next.shouldRun, next.schedule?.run?.token == nil,
             next.delay == .zero,
-            // C17: a host that waits for a dependency decides only missed ticks.
-            !plan.due.isEmpty || job.spec.dependencies.isEmpty
+            // C9, C17: a host that may not start the job decides only missed ticks.
+            !plan.due.isEmpty
         else { return .write(next) }
         // mutant p12TokenRises: true
         guard counter > next.token else { return .needsCounter(above: next.token) }

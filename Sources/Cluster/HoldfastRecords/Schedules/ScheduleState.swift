@@ -150,6 +150,8 @@ package struct TickOutcome: Hashable, Sendable {
         case unknown = 4
         /// A job in `depends_on` kept the tick from starting (C17).
         case dependency = 5
+        /// Every host that could run the tick was drained (C9).
+        case drained = 6
     }
 
     package var first: WallTime
@@ -257,6 +259,7 @@ extension TickOutcome.MissReason {
         switch self {
         case .noHost: "no matching host with a quorum was available in time"
         case .dependency: "a job in depends_on was not ready in time"
+        case .drained: "every matching host was drained"
         case .paused: "the job was paused"
         case .stopped: "the job was stopped"
         case .unknown: "the tick may have run before the recovery"

@@ -36,8 +36,16 @@ package struct TickCalendar: Hashable, Sendable {
     ) throws(ScheduleSyntaxError) {
         let rule: Schedule.Rule =
             switch definition.rule {
-            case .cron(let text): .pattern(try CronParser.parse(text, key: key).pattern)
-            case .calendar(let text): .pattern(try CalendarSpecParser.parse(text).pattern)
+            case .cron(let texts):
+                .patterns(
+                    try texts.map { (text) throws(ScheduleSyntaxError) in
+                        try CronParser.parse(text, key: key).pattern
+                    })
+            case .calendar(let texts):
+                .patterns(
+                    try texts.map { (text) throws(ScheduleSyntaxError) in
+                        try CalendarSpecParser.parse(text).pattern
+                    })
             case .every(let period, let anchor):
                 .interval(try IntervalScheduleRule(every: period, anchor: anchor))
             }
@@ -78,6 +86,11 @@ package struct TickCalendar: Hashable, Sendable {
     }
 
     package func next(after tick: WallTime) -> WallTime? { self.schedule.next(after: tick) }
+
+    /// Returns the last tick that is not after `instant`.
+    package func latestTick(through instant: WallTime) -> WallTime? {
+        self.schedule.previous(before: WallTime(milliseconds: instant.milliseconds + 1))
+    }
 
     /// Returns the plan for the ticks that are due at `now`, or `nil` if none is due.
     ///

@@ -332,6 +332,8 @@ struct DrainCommand: ParsableCommand {
             holders on the host continue until they finish. Use --timeout to wait for all of them. A \
             voter remains a voter.
 
+            A drained host still takes work if the other hosts that could do it are down.
+
             The drain lasts until --for expires or you run 'holdfast undrain'.
 
             EXIT STATUS:
@@ -462,10 +464,12 @@ struct BalanceCommand: ParsableCommand {
         abstract: "Spread services evenly across the hosts.",
         discussion: """
             Services do not move back automatically when a host returns, because a move \
-            interrupts the service. This command lists the moves and starts them, a few at a time.
+            interrupts the service. This command lists the moves, performs a few at a time, and \
+            waits until they are complete. They continue if you interrupt it.
 
             EXIT STATUS:
-              0   The moves were started, or none are needed.
+              0   All listed jobs have moved, or no move is needed.
+              1   A job did not move.
               69  There is no quorum, or the agent is unreachable.
               75  An earlier rebalance is still in progress.
 
@@ -484,16 +488,67 @@ struct BalanceCommand: ParsableCommand {
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
-        let document = try self.connection.client().wait {
-            try await $0.balance(dryRun: self.dryRun)
+        let client = try self.connection.client()
+        let document = try client.wait { try await $0.balance(dryRun: self.dryRun) }
+        if self.json {
+            try Output.json(document)
+        } else if document.moves.isEmpty {
+            Output.line(try Self.idleText(client))
+        } else {
+            var table = Table(["JOB", "FROM", "TO"])
+            for move in document.moves {
+                table.add([.init(move.key), .init(move.from), .init(move.to)])
+            }
+            for line in table.lines(.standardOutput) { Output.line(line) }
         }
-        guard !self.json else { return try Output.json(document) }
-        guard !document.moves.isEmpty else { return Output.line("the cluster is already balanced") }
-        var table = Table(["JOB", "FROM", "TO"])
-        for move in document.moves {
-            table.add([.init(move.key), .init(move.from), .init(move.to)])
+        guard !self.dryRun, !document.moves.isEmpty else { return }
+        try TerminalWaitNotice.during("the jobs to move") { try Self.waitForEnd(client) }
+        try Self.check(document.moves, client)
+    }
+
+    /// Says that no move is planned, and names the running jobs that could not be considered.
+    private static func idleText(_ client: HoldfastClient) throws -> String {
+        let fixed = try client.keysWithDefinitions().filter {
+            $0.host != nil && $0.neverRestarts && !ReservedKeyPrefixes.contains($0.key)
         }
-        for line in table.lines(.standardOutput) { Output.line(line) }
+        guard !fixed.isEmpty else { return "the cluster is already balanced" }
+        return "no move would help; jobs with 'restart: never' cannot move: "
+            + Formatting.names(fixed.map(\.key))
+    }
+
+    /// Waits until the agent, which bounds the duration of each move, accepts another rebalance.
+    private static func waitForEnd(_ client: HoldfastClient) throws(APIFailure) {
+        while true {
+            do throws(APIFailure) {
+                _ = try client.wait { try await $0.balance(dryRun: true) }
+                return
+            } catch {
+                guard error.exitStatus == .temporary else { throw error }
+                usleep(200_000)
+            }
+        }
+    }
+
+    /// Throws unless each job is on its planned host, or has finished there.
+    private static func check(_ moves: [RebalancePlanDocument.Move], _ client: HoldfastClient)
+        throws
+    {
+        var keys: [ByteEqualString: KeyDocument] = [:]
+        try client.forEachPage(matching: nil) { page in
+            for key in page { keys[ByteEqualString(key.key)] = key }
+        }
+        let left = moves.filter { move in
+            guard let key = keys[ByteEqualString(move.key)] else { return false }
+            if key.phase == .running { return key.host != move.to }
+            return key.last?.host != move.to || key.last?.hasSucceeded != true
+        }
+        guard let first = left.first else { return }
+        throw CommandFailure(
+            summary:
+                "\(left.count) of \(Formatting.count(moves.count, "job")) did not move as planned",
+            why: Formatting.names(left.map(\.key)),
+            next: "run 'holdfast show \(shell: first.key)' for the cause",
+            exitStatus: .negative)
     }
 }
 

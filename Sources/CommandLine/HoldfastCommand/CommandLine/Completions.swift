@@ -2,6 +2,7 @@ internal import ArgumentParser
 internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
+internal import HoldfastRecords
 
 /// Shell completions that query the agent for job names, keys and host names.
 extension CompletionKind {
@@ -10,12 +11,22 @@ extension CompletionKind {
     /// A shell asks for confirmation before it shows more.
     private static let limit = 100
 
-    static var keys: Self {
+    static var keys: Self { .keys { _ in [] } }
+
+    static var keysOrHosts: Self {
+        .keys { client in try client.wait { try await $0.hosts() }.hosts.map(\.host) }
+    }
+
+    static var keysOrSignals: Self { .keys { _ in SignalName.names } }
+
+    private static func keys(or others: @escaping @Sendable (HoldfastClient) throws -> [String])
+        -> Self
+    {
         .fromAgent { client, prefix in
             try client.send(
                 EndpointRequest(.listKeys).with(.prefix, prefix).with(.limit, Self.limit)
                     .with(.omitDefinitions, true)
-            ).keys.map(\.key)
+            ).keys.map(\.key) + others(client).filter { $0.hasPrefix(prefix) }
         }
     }
 

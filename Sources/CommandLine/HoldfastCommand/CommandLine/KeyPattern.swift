@@ -3,7 +3,8 @@ internal import HoldfastCore
 
 /// A glob pattern that matches keys.
 ///
-/// `*` matches any text, `?` matches one character, and `\` escapes the next character.
+/// `*` matches any text, `?` matches one character, and `\` escapes the next character. A name
+/// that ends in `@` is a template, and matches its instances.
 package struct KeyPattern: Hashable, Sendable, CustomStringConvertible {
     private enum Element: Hashable, Sendable {
         case literal(Unicode.Scalar)
@@ -12,6 +13,8 @@ package struct KeyPattern: Hashable, Sendable, CustomStringConvertible {
     }
 
     package let description: String
+    /// Whether the pattern is the name of a template, such as `worker@`.
+    package let isTemplate: Bool
     private let elements: [Element]
 
     package init(_ text: String) {
@@ -30,7 +33,10 @@ package struct KeyPattern: Hashable, Sendable, CustomStringConvertible {
             }
         }
         if isEscaped { parts.append(.literal("\\")) }
-        self.elements = parts
+        let scalars = text.unicodeScalars
+        let isTemplate = scalars.last == "@" && scalars.dropLast().last != "\\"
+        self.isTemplate = isTemplate && !parts.contains(.anyText) && !parts.contains(.anyCharacter)
+        self.elements = parts + (isTemplate ? [.anyText] : [])
     }
 
     /// The literal text before the first wildcard.

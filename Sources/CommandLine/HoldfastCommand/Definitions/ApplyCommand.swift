@@ -24,6 +24,11 @@ struct ApplyCommand: ParsableCommand {
             --min-healthy-time. Scheduled jobs and queues are not watched. A job that cannot \
             start on one host but becomes ready on another succeeds with a warning.
 
+            A job changes only after its one-time dependencies, such as a migration, have \
+            succeeded. The running instances of a template change one at a time. After a failure, \
+            the remaining ones keep their definition. After a success, the instances above a \
+            lowered 'instances' are deleted.
+
             EXIT STATUS:
               0   All jobs were applied, and the changed jobs are running.
               1   A job could not be applied, or did not start or stay running,
@@ -63,11 +68,13 @@ struct ApplyCommand: ParsableCommand {
         let jobs = try inputs.parse()
         let client = try self.options.connection.client()
         try jobs.checkDependencies(client)
-        let pruned = self.sources.prune ? try self.confirmedJobsToPrune(inputs, jobs, client) : []
+        let mayDelete = self.sources.prune || !jobs.countedTemplates.isEmpty
+        let pruned = mayDelete ? try self.confirmedJobsToPrune(inputs, jobs, client) : []
         // The overlap notes are optional, so a failure to fetch them does not prevent the apply.
         Output.notes(jobs.localWarnings + ((try? jobs.overlapNotes(client)) ?? []))
+        Output.noteNextTicks(of: jobs)
         Output.warnOfDaemons(in: jobs)
-        if !pruned.isEmpty {
+        if !pruned.isEmpty, !self.options.noWait {
             Output.error(
                 "holdfast: the listed jobs will be deleted after a successful rollout")
         }
@@ -79,24 +86,24 @@ struct ApplyCommand: ParsableCommand {
             },
             from: jobs.file, onFailure: self.autoRevert ? .revert : .adviseUndo, client
         ) { result in
-            guard self.sources.prune else { return }
+            guard self.sources.prune || !pruned.isEmpty else { return }
             var deleted: [String] = []
             defer { result.pruned = deleted }
-            try Self.prune(pruned, inputs, jobs, client, deleted: &deleted)
+            try self.prune(pruned, inputs, jobs, client, deleted: &deleted)
         }
     }
 
     // MARK: Pruning
 
     /// Deletes the confirmed jobs that can still be pruned, and adds their keys to `deleted`.
-    private static func prune(
+    private func prune(
         _ confirmed: [JobRemovalPlan.Job], _ inputs: JobsFileInputs, _ jobs: JobsFile,
         _ client: HoldfastClient, deleted: inout [String]
     ) throws {
         CommandDeadline.restart()
         // A queue may have received tasks during the rollout, and a job may have a new dependent.
         var plan = try JobRemovalPlan(
-            pruning: inputs, to: jobs, among: try client.keysWithDefinitions())
+            inputs, prunes: self.sources.prune, jobs, among: try client.keysWithDefinitions())
         plan.printKeptJobs()
         guard !confirmed.isEmpty else { return }
         let kept = Set(plan.kept.map { ByteEqualString($0.key) })
@@ -116,14 +123,19 @@ struct ApplyCommand: ParsableCommand {
     private func confirmedJobsToPrune(
         _ inputs: JobsFileInputs, _ jobs: JobsFile, _ client: HoldfastClient
     ) throws -> [JobRemovalPlan.Job] {
-        let others = try JobRemovalPlan(
-            pruning: inputs, to: jobs, among: try client.keysWithDefinitions()
-        ).deleted
-        guard !others.isEmpty else { return [] }
+        let plan = try JobRemovalPlan(
+            inputs, prunes: self.sources.prune, jobs, among: try client.keysWithDefinitions()
+        )
+        let others = plan.deleted
+        guard !others.isEmpty else {
+            if !self.sources.prune { plan.printKeptJobs() }
+            return []
+        }
         let count = Formatting.count(others.count, "job")
         Output.error("holdfast: \(count) no longer declared:")
         for job in others { Output.error("  \(TerminalSanitizer.shellQuote(job.key))") }
-        guard !self.yes else { return others }
+        // Lowering `instances` is an explicit request.
+        guard !self.yes, self.sources.prune else { return others }
         guard Output.isInteractive else {
             throw CommandFailure(
                 summary: "cannot delete \(count) without confirmation",

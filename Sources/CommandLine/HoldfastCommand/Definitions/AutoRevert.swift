@@ -10,16 +10,15 @@ internal import HoldfastSpec
 /// Each change names the revision that the rollout created, so a newer one is never replaced (C25).
 struct AutoRevert {
     private static let changedText = "another client has changed the job"
+    private static let atMostOnceText =
+        "a job with 'restart: never' is never run again automatically"
 
     let options: ApplyOptions
     let client: HoldfastClient
 
     /// Reverts every job that the command changed if one of them failed, and sets `reverted` for each.
     func run(_ result: inout ApplyResult, of jobs: [ApplyRequest.Job]) {
-        // The jobs of one command belong to one release, so none keeps the new one alone.
-        let hasFailed = result.results.contains {
-            $0.isModified && $0.runs == false || $0.error != nil
-        }
+        let hasFailed = result.needsRollback
         // The rollback has its own timeout, unless the agent has stopped responding.
         if !CommandDeadline.isOverdue { CommandDeadline.restart() }
         var (restored, created) = ([ApplyRequest.Job](), [JobRemovalPlan.Job]())
@@ -28,7 +27,11 @@ struct AutoRevert {
             Self.attempt([row.key]) {
                 guard row.isModified else { throw Obstacle("this command did not change the job") }
                 guard let revision = row.revision else { throw Obstacle(Self.changedText) }
-                try Self.requireRepeatable(job.job)
+                if job.job.runsAtMostOnce {
+                    guard row.outcome != .created else { throw Obstacle(Self.atMostOnceText) }
+                    let status = try self.client.send(EndpointRequest(.getKey, row.key))
+                    guard status.host == nil else { throw Obstacle("it is still running") }
+                }
                 if row.outcome == .created {
                     created.append(.init(key: row.key, revision: revision))
                 } else {
@@ -70,19 +73,13 @@ struct AutoRevert {
                 + TerminalSanitizer.sanitize(reason))
     }
 
-    /// Rejects a job that runs at most once, because restoring a migration would run it again.
-    private static func requireRepeatable(_ job: JobDocument) throws {
-        guard job.runsAtMostOnce else { return }
-        throw Obstacle("a job with 'restart: never' is never run again automatically")
-    }
-
     private func restoration(of key: String, from revision: UInt64) throws -> ApplyRequest.Job {
         let list = try self.client.revisionList(of: key)
         guard list.current?.revision == revision else { throw Obstacle(Self.changedText) }
         guard let target = list.revertTarget, let job = target.job else {
             throw Obstacle("its earlier definition was not kept")
         }
-        try Self.requireRepeatable(job)
+        guard target.isSafeToRestore else { throw Obstacle(Self.atMostOnceText) }
         Output.error(list.announcement(of: target, key: key))
         var restored = ApplyRequest.Job(key: key, job: job, ifRevision: revision)
         restored.asOperator = target.byOperator
@@ -121,6 +118,18 @@ struct AutoRevert {
     }
 }
 
+extension ApplyResult {
+    /// Whether a change has failed, so that no job may keep the new release.
+    var needsRollback: Bool {
+        self.results.contains { $0.isModified && $0.runs == false || $0.error != nil }
+    }
+}
+
+extension JobRevisionDocument {
+    /// Whether restoring the revision does not run a job that must run at most once.
+    var isSafeToRestore: Bool { self.complete == true || self.job?.runsAtMostOnce == false }
+}
+
 extension JobDocument {
     /// Whether the job runs once for each definition, as a migration does.
     ///
@@ -128,5 +137,13 @@ extension JobDocument {
     var runsAtMostOnce: Bool {
         guard let spec = try? self.spec() else { return true }
         return spec.restart.condition == .never && spec.schedule == nil && spec.queue == nil
+    }
+}
+
+extension KeyDocument {
+    /// Whether the job has `restart: never`, which even a redacted definition shows.
+    var neverRestarts: Bool {
+        self.timeZone == nil && self.tasks == nil
+            && self.job?.fields[JobField.restart.rawValue]?["policy"] == .string("never")
     }
 }

@@ -84,6 +84,7 @@ struct CheckCommand: ParsableCommand {
         Output.notes(
             jobs.localWarnings + jobs.advice + (self.cluster ? [] : jobs.externalDependencyNotes),
             all: self.allNotes)
+        Output.noteNextTicks(of: jobs, all: self.allNotes)
         Output.warnOfDaemons(in: jobs, all: self.allNotes)
         var report: PrerequisiteReport?
         if self.cluster {

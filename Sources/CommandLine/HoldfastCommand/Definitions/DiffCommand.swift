@@ -14,7 +14,8 @@ struct DiffCommand: ParsableCommand {
             that would restart are marked. The values of 'env' are hidden unless you use \
             --show-env.
 
-            With --prune, the jobs that 'apply --prune' would delete are listed too. A job that \
+            Instances above a template's 'instances' are listed as deleted. With --prune, \
+            so are the jobs that 'apply --prune' would delete. A job that \
             would only move to another set is listed, but does not count as a change.
 
             EXIT STATUS:
@@ -47,8 +48,7 @@ struct DiffCommand: ParsableCommand {
             current[ByteEqualString(key.text)]?.job.map { .init($0) } ?? .missing
         }
         Output.notes(file.localWarnings)
-        let plan =
-            self.sources.prune ? try JobRemovalPlan(pruning: inputs, to: file, among: keys) : nil
+        let plan = try JobRemovalPlan(inputs, prunes: self.sources.prune, file, among: keys)
         var (changed, restarts) = (0, 0)
         for job in file.jobs {
             let document = current[ByteEqualString(job.key.text)]
@@ -63,10 +63,7 @@ struct DiffCommand: ParsableCommand {
             }
             guard document?.job == nil || !difference.fields.isEmpty else { continue }
             changed += 1
-            // A scheduled job finishes its current run under the old definition.
-            let isRestarted =
-                old?.isRunEquivalent(to: job.spec) == false && document?.host != nil
-                && (old?.schedule == nil || job.spec.schedule == nil)
+            let isRestarted = document?.isRestarted(from: old, to: job.spec) == true
             restarts += isRestarted ? 1 : 0
             Self.printDifference(job.key, difference, isNew: document?.job == nil, isRestarted)
             if case .command = job.spec.reload, old?.needsRunner == false, !isRestarted,
@@ -75,12 +72,12 @@ struct DiffCommand: ParsableCommand {
                 Output.line("  (the 'reload' command works after the job's next start)")
             }
         }
-        let deleted = plan?.deleted ?? []
+        let deleted = plan.deleted
         for job in deleted {
             let name = TerminalSanitizer.shellQuote(job.key)
             Output.line(TerminalStyle.standardOutput.colorize(name, .bold) + "  (deleted)")
         }
-        plan?.printKeptJobs()
+        plan.printKeptJobs()
         var summary: [String] = []
         if changed > 0 { summary.append("\(Formatting.count(changed, "job")) would change") }
         if restarts > 0 { summary.append("\(restarts) of them would restart") }

@@ -37,8 +37,10 @@ struct GetCommand: ParsableCommand {
               holdfast get web --revision 3
             """)
 
-    @Argument(help: "Job names. (default: all jobs)", completion: .keys, transform: Key.argument)
-    var keys: [Key] = []
+    @Argument(
+        help: "Job names, quoted patterns or templates. (default: all jobs)", completion: .keys,
+        transform: KeyPattern.argument)
+    var keys: [KeyPattern] = []
 
     @Option(name: .shortAndLong, help: "The output format.")
     var output = Format.yaml
@@ -54,7 +56,7 @@ struct GetCommand: ParsableCommand {
 
     func validate() throws {
         guard self.revision != nil else { return }
-        guard self.keys.count == 1, self.output == .yaml, !self.stale else {
+        guard self.keys.count == 1, self.keys[0].isLiteral, self.output == .yaml, !self.stale else {
             throw ValidationError(
                 "--revision requires exactly one job, and cannot be used with -o json or "
                     + "--stale")
@@ -62,7 +64,7 @@ struct GetCommand: ParsableCommand {
     }
 
     func run() throws {
-        if let number = self.revision, let key = self.keys.first {
+        if let number = self.revision, let key = try self.keys.first.map({ try Key($0.prefix) }) {
             let list = try self.connection.client().revisionList(of: key.text)
             return self.printYAML([
                 (key, try list.revision(number, of: key).job.storedSpec(of: key))
@@ -90,7 +92,9 @@ struct GetCommand: ParsableCommand {
 
     private func fetchDocuments(_ client: HoldfastClient) throws -> [KeyDocument] {
         guard self.keys.isEmpty else {
-            return try self.keys.map { key in
+            // Each argument is selected by itself, because checking several names needs a quorum.
+            return try self.keys.flatMap { try JobSelection([$0], to: "get", client).keys }.map {
+                key in
                 try Self.requireJob(
                     client.wait { try await $0.describe(key.text, stale: self.stale) })
             }

@@ -54,18 +54,32 @@ struct JobRemovalPlan {
         }
     }
 
-    /// Plans `--prune`, for `diff` and for `apply`.
+    /// Plans the deletion of surplus instances, and `--prune`, for `diff` and for `apply`.
     ///
     /// - Parameters:
-    ///   - inputs: The files, whose sets are pruned.
+    ///   - inputs: The files.
+    ///   - prunes: Whether to delete all jobs of their sets that they no longer declare.
     ///   - jobs: The jobs in those files.
     ///   - keys: All keys of the cluster, with their definitions.
     /// - Throws: `InvalidConfigFileError` if a job in the files depends on a job to be pruned.
-    init(pruning inputs: JobsFileInputs, to jobs: JobsFile, among keys: [KeyDocument]) throws {
+    init(_ inputs: JobsFileInputs, prunes: Bool, _ jobs: JobsFile, among keys: [KeyDocument]) throws
+    {
         let declared = Set(jobs.jobs.map { ByteEqualString($0.key.text) })
+        // The instances of a file that has moved are still in its old set.
+        var sets = jobs.countedTemplates.mapValues { Set([inputs.sets[$0]]) }
+        for key in keys where declared.contains(ByteEqualString(key.key)) {
+            if let template = (try? Key(key.key))?.template { sets[template]?.insert(key.set) }
+        }
+        func isSurplus(_ key: KeyDocument) -> Bool {
+            guard let template = (try? Key(key.key))?.template else { return false }
+            let name = String(
+                decoding: key.key.utf8.dropFirst(template.text.utf8.count), as: UTF8.self)
+            return sets[template]?.contains(key.set) == true
+                && UInt(name).map { $0 > 0 && "\($0)" == name } == true
+        }
         let candidates: [Job] = keys.compactMap { key in
-            guard let set = key.set, let revision = key.revision, inputs.covers(set),
-                !declared.contains(ByteEqualString(key.key))
+            guard let revision = key.revision, !declared.contains(ByteEqualString(key.key)),
+                isSurplus(key) || prunes && key.set.map(inputs.covers) == true
             else { return nil }
             return Job(key: key.key, revision: revision)
         }

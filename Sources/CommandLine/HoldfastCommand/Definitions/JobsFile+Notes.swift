@@ -31,6 +31,17 @@ extension JobsFile {
 }
 
 extension Output {
+    /// Prints the next ticks of the schedules that other schedulers may read differently.
+    static func noteNextTicks(of jobs: JobsFile, all: Bool = false) {
+        let (notes, omitted) = jobs.nextTickNotes(
+            after: RelativeTimeFormatter.local.now, limit: all ? .max : 20)
+        Self.notes(notes, all: true)
+        guard omitted > 0 else { return }
+        Self.error(
+            "note: 'holdfast check --all-notes' shows the next ticks of \(Formatting.count(omitted, "more job"))"
+        )
+    }
+
     /// Prints notes about variables on the command line that will not have their usual effect.
     static func noteLiteralVariables(
         in command: [String], _ environment: [EnvironmentVariable] = []

@@ -15,6 +15,8 @@ package struct RolloutTracker {
         package var hint: String?
         /// What kept the failed run from starting.
         var launchFailure: RunDocument.LaunchFailure?
+        /// Whether the job may still succeed, so that a rollback would interrupt it.
+        var isUnfinished = false
 
         package init(key: String, isSuccess: Bool, text: String, hint: String? = nil) {
             self.key = key
@@ -33,6 +35,8 @@ package struct RolloutTracker {
         var baselineToken: UInt64
         /// Whether a run can exit before it is ready, because it has a `ready` field or listens.
         var hasReadinessCheck: Bool
+        /// Whether the changes of other jobs wait for this one, so that it must exit successfully.
+        package var mustFinish = false
 
         package init(_ key: String, above token: UInt64, hasReadinessCheck: Bool = false) {
             self.key = key
@@ -83,7 +87,8 @@ package struct RolloutTracker {
         var outcomes: [Outcome] = []
         var stillPending: [PendingJob] = []
         for var entry in self.pending {
-            let document = documents[entry.job.key]
+            var document = documents[entry.job.key]
+            if entry.job.mustFinish, document?.phase == .running { document?.inProgress = true }
             var outcome = document.flatMap { self.evaluate($0, &entry, now) }
             if let document { entry.reason = document.reason }
             // The timeout is for becoming ready, so it does not cut the healthy time short.
@@ -104,9 +109,13 @@ package struct RolloutTracker {
 
     private static func timedOut(_ entry: PendingJob) -> Outcome {
         if let failure = entry.failure { return Self.failed(entry.job.key, failure) }
-        return Outcome(
+        var outcome = Outcome(
             key: entry.job.key, isSuccess: false,
-            text: "is not running yet" + (entry.reason.map { ": \($0)" } ?? ""))
+            text: (entry.job.mustFinish ? "has not finished yet" : "is not running yet")
+                + (entry.reason.map { ": \($0)" } ?? ""),
+            hint: entry.job.mustFinish ? "run this command again to keep waiting" : nil)
+        outcome.isUnfinished = entry.job.mustFinish
+        return outcome
     }
 
     private static func failed(_ key: String, _ run: RunDocument) -> Outcome {
@@ -133,6 +142,19 @@ package struct RolloutTracker {
             return Outcome(key: key, isSuccess: true, text: text + (warning ?? ""))
         }
         switch document.phase {
+        case .running where entry.job.mustFinish: return nil
+        case .stopped where entry.job.mustFinish:
+            return Outcome(
+                key: key, isSuccess: false, text: "is stopped",
+                hint: "run 'holdfast start \(shell: key)', then run this command again")
+        case .failed where entry.job.mustFinish,
+            .finished where entry.job.mustFinish && document.last?.hasSucceeded == false:
+            let end = document.last.map { Formatting.outcome($0) } ?? ""
+            return Outcome(
+                key: key, isSuccess: false, text: "did not succeed: \(end)",
+                hint:
+                    "see 'holdfast show \(shell: key)'; to repeat it unchanged, run 'holdfast start \(shell: key)' "
+                    + "and then this command")
         case .running:
             let token = document.token ?? 0
             if entry.ready?.token != token { entry.ready = (token, now) }

@@ -2,6 +2,9 @@ internal import ArgumentParser
 internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
+internal import HoldfastJSON
+internal import HoldfastRecords
+internal import HoldfastSpec
 
 /// `holdfast undo`: rolls a job back to an earlier revision.
 struct UndoCommand: ParsableCommand {
@@ -15,6 +18,9 @@ struct UndoCommand: ParsableCommand {
 
             The restored definition gets a new revision number, and is awaited and watched as in \
             'holdfast apply'. Nothing is changed if another client changes the job at the same time.
+
+            If some instances of a template have failed, the template selects only those. A \
+            one-time job that had succeeded is not run again.
 
             EXIT STATUS:
               0   The job was rolled back. It is running, or it stays stopped or scheduled.
@@ -31,8 +37,8 @@ struct UndoCommand: ParsableCommand {
               holdfast undo web --to 3
             """)
 
-    @Argument(help: "The job's name.", completion: .keys, transform: Key.argument)
-    var key: Key
+    @Argument(help: JobSelection.help, completion: .keys, transform: KeyPattern.argument)
+    var keys: [KeyPattern]
 
     @Option(help: .init("Restore this revision, however it ran.", valueName: "revision"))
     var to: UInt64?
@@ -41,23 +47,76 @@ struct UndoCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.options.connection.client()
-        let list = try client.revisionList(of: self.key.text)
-        guard let number = self.to ?? list.undoTarget?.revision else { throw self.noTarget(list) }
-        let restored = try list.restoration(of: number, of: self.key)
-        let target = try list.revision(number, of: self.key).revision
-        Output.error(list.announcement(of: target, key: self.key.text))
-        try self.options.apply([restored], from: "revision \(number)", onFailure: .report, client)
+        let jobs = try JobSelection(self.keys, to: "roll back", client) { $0.revision != nil }
+        guard self.to == nil || jobs.keys.count == 1 else {
+            throw ValidationError("--to requires exactly one job")
+        }
+        var lists = try jobs.keys.map { (key: $0, list: try client.revisionList(of: $0.text)) }
+        // A rollout stops at its first failure, so the other instances may never have changed.
+        func hasFailed(_ key: Key, _ list: JobRevisionList) -> Bool {
+            list.current?.status == .failed
+                || list.current?.status == .untested
+                    && [.pending, .starting, .backoff].contains(jobs.statuses[key]?.phase)
+        }
+        let failed = Set(lists.filter(hasFailed).compactMap(\.key.template))
+        lists.removeAll { key, list in
+            guard jobs.statuses[key] != nil, key.template.map(failed.contains) == true,
+                let current = list.current, !hasFailed(key, list)
+            else { return false }
+            Output.error(
+                "holdfast: \(TerminalSanitizer.shellQuote(key.text)) has not failed, and keeps revision \(current.revision)"
+            )
+            return true
+        }
+        // An interrupted rollout has left some instances with the values that it was replacing.
+        let pools = Dictionary(grouping: lists, by: \.key.template)
+        lists.removeAll { key, list in
+            guard jobs.statuses[key] != nil, let template = key.template,
+                let current = list.current,
+                let latest = pools[template]?.map(\.list).max(by: {
+                    $0.current?.applied ?? "" < $1.current?.applied ?? ""
+                }), Self.lacksLatestChange(of: latest, current)
+            else { return false }
+            Output.error(
+                "holdfast: \(TerminalSanitizer.shellQuote(key.text)) never got the latest change, and keeps revision \(current.revision)"
+            )
+            return true
+        }
+        let changes = try lists.map { key, list in
+            guard let number = self.to ?? list.undoTarget?.revision else {
+                throw Self.noTarget(key, list)
+            }
+            let target = try list.revision(number, of: key).revision
+            return (
+                job: try list.restoration(of: number, of: key),
+                text: list.announcement(of: target, key: key.text)
+            )
+        }
+        for change in changes { Output.error(change.text) }
+        try self.options.apply(
+            changes.map(\.job), from: "the earlier revisions", onFailure: .report, client)
     }
 
-    private func noTarget(_ list: JobRevisionList) -> CommandFailure {
+    /// Returns whether a revision still has every value that another job's latest change has replaced.
+    private static func lacksLatestChange(
+        of other: JobRevisionList, _ revision: JobRevisionDocument
+    ) -> Bool {
+        guard let new = other.current?.job?.fields, let own = revision.job?.fields,
+            let old = other.revisions.first(where: { !$0.current })?.job?.fields
+        else { return false }
+        let changed = JobField.allCases.map(\.rawValue).filter { new[$0] != old[$0] }
+        return !changed.isEmpty && changed.allSatisfy { own[$0] == old[$0] }
+    }
+
+    private static func noTarget(_ key: Key, _ list: JobRevisionList) -> CommandFailure {
         let hasEarlier = list.revisions.count > 1
         return CommandFailure(
-            summary: "cannot roll back '\(self.key)'",
+            summary: "cannot roll back '\(key)'",
             why: hasEarlier ? "no earlier revision ran well" : "the job has no earlier revision",
             next: hasEarlier
-                ? "choose one from 'holdfast revisions \(shell: self.key)', and run 'holdfast undo \(shell: self.key) "
+                ? "choose one from 'holdfast revisions \(shell: key)', and run 'holdfast undo \(shell: key) "
                     + "--to REVISION'"
-                : "apply a corrected jobs file, or run 'holdfast stop \(shell: self.key)'",
+                : "apply a corrected jobs file, or run 'holdfast stop \(shell: key)'",
             exitStatus: .unknownKey)
     }
 }

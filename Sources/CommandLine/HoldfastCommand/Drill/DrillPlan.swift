@@ -44,9 +44,7 @@ struct DrillPlan {
             throw refusal(
                 "it is a scheduled job, and a drill would run it outside its schedule",
                 "\(check), or try one run with 'holdfast run-now \(shell: name)'", .badData)
-        } else if case .object(let restart)? = document.job?.fields["restart"],
-            restart.contains(where: { $0.name == "policy" && $0.value == .string("never") })
-        {
+        } else if document.neverRestarts {
             throw refusal(
                 "it has 'restart: never', so it runs at most once and does not fail over",
                 "set 'restart: on-host-loss' if the job may run again, or \(check)", .badData)

@@ -32,10 +32,12 @@ struct PsCommand: ParsableCommand {
             """)
 
     @Argument(
-        help: "List only matching names. '*' matches any text, '?' one character.",
+        help: .init(
+            "List only matching names. '*' matches any text, '?' one character, and worker@ the instances of that template.",
+            valueName: "pattern"),
         completion: .keys,
         transform: KeyPattern.argument)
-    var pattern: KeyPattern?
+    var patterns: [KeyPattern] = []
 
     @Option(help: "List only jobs in this state. Can be repeated.")
     var state: [CaseArgument<KeyDocument.State>] = []
@@ -61,8 +63,13 @@ struct PsCommand: ParsableCommand {
         var table = Self.table
         var isEmpty = true
         var hints: [String] = []
-        try client.forEachPage(matching: self.pattern, in: states, withJobs: self.json) { page in
-            let keys = page.filter { self.pattern != nil || !$0.isClusterAlerts }
+        let only = self.patterns.count == 1 ? self.patterns.first : nil
+        try client.forEachPage(matching: only, in: states, withJobs: self.json) { page in
+            let keys = page.filter { key in
+                only != nil
+                    || !key.isClusterAlerts
+                        && (self.patterns.isEmpty || self.patterns.contains { $0.matches(key.key) })
+            }
             guard !self.json else {
                 all += keys
                 isEmpty = isEmpty && keys.isEmpty
@@ -85,7 +92,7 @@ struct PsCommand: ParsableCommand {
         guard isEmpty, !self.json else { return }
         if self.failed { return Output.error("no failed jobs") }
         Output.error(
-            self.pattern == nil && self.state.isEmpty
+            self.patterns.isEmpty && self.state.isEmpty
                 ? "no jobs; create some with 'holdfast apply FILE'"
                 : "no matching jobs; run 'holdfast ps' to list all jobs")
     }

@@ -9,13 +9,15 @@ struct MoveCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "move",
         abstract: "Move a service to another host and print its host and process ID.",
+        usage: "holdfast move KEY … [HOST] [options]",
         discussion: """
             The current run is stopped before the new run starts. The command waits until the new \
             run is ready or has failed. A job that is waiting to restart, or has reached its \
             restart limit, starts on the new host immediately.
 
             The move does not pin the job. After a later failure or failover, the job is placed as \
-            usual. Scheduled jobs and jobs with 'restart: never' cannot move.
+            usual. Scheduled jobs and jobs with 'restart: never' cannot move. Several jobs move in \
+            turn, until one fails.
 
             EXIT STATUS:
               0   The job is ready on the new host.
@@ -33,23 +35,55 @@ struct MoveCommand: ParsableCommand {
               holdfast move web h2
             """)
 
+    @Argument(
+        help: .init(
+            "Job names, patterns or templates, and then the new host. (default: the best other host)",
+            valueName: "key"), completion: .keysOrHosts)
+    var words: [String]
+
+    @OptionGroup var waitOptions: WaitOptions
+    @OptionGroup var connection: ConnectionOptions
+
+    func validate() throws { _ = try self.words.prefix(1).map(KeyPattern.argument) }
+
+    func run() throws {
+        let client = try self.connection.client()
+        let host = try self.destination(client)
+        let patterns = try self.words.dropLast(host == nil ? 0 : 1).map(KeyPattern.argument)
+        let jobs = try JobSelection(patterns, to: "move", client) {
+            $0.host != nil && $0.timeZone == nil
+        }
+        try jobs.forEachUntilFailure {
+            try JobMove(key: $0, host: host, waitOptions: self.waitOptions).run(
+                client, isNamed: !jobs.isSingle)
+        }
+    }
+
+    /// Returns the last argument if it is not the only one, unless it selects a job and is no host.
+    private func destination(_ client: HoldfastClient) throws -> String? {
+        guard self.words.count > 1, let last = self.words.last else { return nil }
+        if try client.wait(for: { try await $0.hosts() }).hosts.contains(where: { $0.host == last })
+        {
+            return last
+        }
+        return try client.jobs(matching: KeyPattern(last)).isEmpty ? last : nil
+    }
+}
+
+/// The move of one job.
+private struct JobMove {
     /// The longest time for which a run that is stopping or starting extends the default wait.
     private static let extensionLimit = Duration.seconds(3600)
     /// The longest time for which the extended wait continues while no host holds the key.
     private static let gapLimit = Duration.seconds(5)
     private static let pollIntervalMicroseconds: useconds_t = 200_000
 
-    @Argument(help: "The job's name.", completion: .keys, transform: Key.argument)
-    var key: Key
+    let key: Key
+    /// The new host, or `nil` for the best other one.
+    let host: String?
+    let waitOptions: WaitOptions
 
-    @Argument(help: "The new host. (default: the best other host)", completion: .hosts)
-    var host: String?
-
-    @OptionGroup var waitOptions: WaitOptions
-    @OptionGroup var connection: ConnectionOptions
-
-    func run() throws {
-        let client = try self.connection.client()
+    func run(_ client: HoldfastClient, isNamed: Bool) throws {
         let before = try client.send(EndpointRequest(.getKey, self.key.text))
         let token = before.token ?? before.last?.token ?? 0
         let document = try TerminalWaitNotice.during(
@@ -60,7 +94,7 @@ struct MoveCommand: ParsableCommand {
         if self.waitOptions.json { try Output.json(document) }
         guard !self.waitOptions.noWait else { return }
         try self.check(document, from: before, token: token)
-        try RunLocationPrinter.showOutcome(document, quiet: self.waitOptions.json)
+        try RunLocationPrinter.showOutcome(document, quiet: self.waitOptions.json, isNamed: isNamed)
     }
 
     private func move(_ client: HoldfastClient, from token: Token) throws -> KeyDocument {

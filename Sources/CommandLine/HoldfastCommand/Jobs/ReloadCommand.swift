@@ -15,7 +15,8 @@ struct ReloadCommand: ParsableCommand {
             'ready.timeout' if that is longer.
 
             The job can run on any host. The request is never delivered twice, and never to a \
-            later run. The output has the form 'HOST PID'.
+            later run. The output has the form 'HOST PID'. Several jobs are reloaded in turn, \
+            until one fails.
 
             EXIT STATUS:
               0   The signal was sent, or the reload command succeeded.
@@ -31,8 +32,8 @@ struct ReloadCommand: ParsableCommand {
               holdfast reload web
             """)
 
-    @Argument(help: "The job's name.", completion: .keys, transform: Key.argument)
-    var key: Key
+    @Argument(help: JobSelection.help, completion: .keys, transform: KeyPattern.argument)
+    var keys: [KeyPattern]
 
     @Option(
         help: .init(
@@ -48,17 +49,20 @@ struct ReloadCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.connection.client()
-        let timeout = CommandDeadline.remaining ?? self.defaultTimeout(client)
-        let document = try TerminalWaitNotice.during("\(self.key) to reload") {
-            try client.send(
-                EndpointRequest(.reloadJob, self.key.text).with(.wait, timeout))
+        let jobs = try JobSelection(self.keys, to: "reload", client) { $0.host != nil }
+        try jobs.forEachUntilFailure { key in
+            let timeout = CommandDeadline.remaining ?? Self.defaultTimeout(of: key, client)
+            let document = try TerminalWaitNotice.during("\(key) to reload") {
+                try client.send(EndpointRequest(.reloadJob, key.text).with(.wait, timeout))
+            }
+            guard !self.json else { return try Output.json(document) }
+            RunLocationPrinter.print(document, isNamed: !jobs.isSingle)
         }
-        if self.json { try Output.json(document) } else { RunLocationPrinter.print(document) }
     }
 
     /// Returns a timeout that outlasts that of the job's reload command.
-    private func defaultTimeout(_ client: HoldfastClient) -> Duration {
-        let document = try? client.wait { try await $0.describe(self.key.text, stale: true) }
+    private static func defaultTimeout(of key: Key, _ client: HoldfastClient) -> Duration {
+        let document = try? client.wait { try await $0.describe(key.text, stale: true) }
         let limit = max(ReadinessCheck.defaultTimeout, .seconds(document?.readyTimeoutSeconds ?? 0))
         return min(limit + .seconds(10), APILimits().maxWait)
     }

@@ -1,6 +1,7 @@
 internal import ArgumentParser
 internal import HoldfastAPI
 internal import HoldfastCore
+internal import HoldfastRecords
 
 /// `holdfast restart`: stops a job's current run and then starts a new one.
 struct RestartCommand: ParsableCommand {
@@ -14,6 +15,11 @@ struct RestartCommand: ParsableCommand {
             The command waits until the new run is ready. Without --timeout, it keeps waiting after \
             30s for a run that is still within its 'stop.grace' or 'ready.timeout'.
 
+            Several jobs are restarted in turn, until one fails, and each line begins with the \
+            job's name. An instance must stay ready for 5s before the next one stops, except with \
+            --no-wait. A pattern or a template does not select a job that is stopped, has finished, \
+            or has 'restart: never'.
+
             EXIT STATUS:
               0   The job is running, or is scheduled for its next tick.
               1   The job failed.
@@ -24,21 +30,36 @@ struct RestartCommand: ParsableCommand {
             EXAMPLES:
               # Restart a job and wait until it is running.
               holdfast restart web
+
+              # Restart the instances of a template, one at a time.
+              holdfast restart worker@
             """)
 
-    @Argument(help: "The job's name.", completion: .keys, transform: Key.argument)
-    var key: Key
+    @Argument(help: JobSelection.help, completion: .keys, transform: KeyPattern.argument)
+    var keys: [KeyPattern]
 
     @OptionGroup var waitOptions: WaitOptions
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
         let client = try self.connection.client()
-        let document = try client.start(
-            self.key, "restart", self.waitOptions,
-            with: EndpointRequest(.restartJob, self.key.text))
-        if self.waitOptions.json { try Output.json(document) }
-        guard !self.waitOptions.noWait else { return }
-        try RunLocationPrinter.showOutcome(document, quiet: self.waitOptions.json)
+        var jobs = try JobSelection(self.keys, to: "restart", client) {
+            ![.finished, .stopped].contains($0.phase) && !$0.neverRestarts
+        }
+        jobs.sortRunningJobsLast()
+        let last = Dictionary(jobs.keys.map { ($0.template ?? $0, $0) }) { $1 }
+        var restarted: [KeyDocument] = []
+        try jobs.forEachUntilFailure { key in
+            for earlier in restarted { try client.requireNoFailure(since: earlier) }
+            let document = try client.start(
+                key, "restart", self.waitOptions, with: EndpointRequest(.restartJob, key.text))
+            if self.waitOptions.json { try Output.json(document) }
+            guard !self.waitOptions.noWait else { return }
+            try RunLocationPrinter.showOutcome(
+                document, quiet: self.waitOptions.json, isNamed: !jobs.isSingle)
+            guard last[key.template ?? key] != key else { return restarted.removeAll() }
+            try client.requireStable(document)
+            restarted.append(document)
+        }
     }
 }

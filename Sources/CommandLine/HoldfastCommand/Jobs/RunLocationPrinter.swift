@@ -10,7 +10,10 @@ enum RunLocationPrinter {
     ///
     /// - Throws: `CommandFailure` with the job's state and the matching exit status if the job is
     ///   not running.
-    static func show(_ document: KeyDocument, quiet: Bool = false, mustBeReady: Bool = true)
+    static func show(
+        _ document: KeyDocument, quiet: Bool = false, mustBeReady: Bool = true,
+        isNamed: Bool = false
+    )
         throws(CommandFailure)
     {
         if document.phase == .locked, let lock = document.lock {
@@ -23,18 +26,23 @@ enum RunLocationPrinter {
         guard document.phase == .running || document.phase == .starting && !mustBeReady,
             document.pid != nil
         else { throw Self.notRunning(document) }
-        if !quiet { Self.print(document) }
+        if !quiet { Self.print(document, isNamed: isNamed) }
     }
 
     /// Prints the host and process ID of a job's run, whatever its state.
-    static func print(_ document: KeyDocument) {
+    ///
+    /// With `isNamed`, the line begins with the job's name.
+    static func print(_ document: KeyDocument, isNamed: Bool = false) {
         guard let host = document.host, let pid = document.pid else { return }
-        Output.line("\(TerminalSanitizer.shellQuote(host)) \(pid)")
+        let name = isNamed ? TerminalSanitizer.shellQuote(document.key) + " " : ""
+        Output.line("\(name)\(TerminalSanitizer.shellQuote(host)) \(pid)")
     }
 
     /// Prints the result of starting a job: its location, that it has finished, or when its next
     /// tick is due.
-    static func showOutcome(_ document: KeyDocument, quiet: Bool) throws(CommandFailure) {
+    static func showOutcome(_ document: KeyDocument, quiet: Bool, isNamed: Bool = false)
+        throws(CommandFailure)
+    {
         let outcome: String
         if document.phase == .finished, let last = document.last {
             guard !last.failed else {
@@ -57,7 +65,7 @@ enum RunLocationPrinter {
         } else if document.phase.isWaiting, let delay = document.nextTickSeconds {
             outcome = "is scheduled, next run in \(Formatting.duration(delay))"
         } else {
-            return try Self.show(document, quiet: quiet)
+            return try Self.show(document, quiet: quiet, isNamed: isNamed)
         }
         if !quiet { Output.line("\(TerminalSanitizer.shellQuote(document.key)) \(outcome)") }
     }

@@ -8,6 +8,7 @@ struct SignalCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "signal",
         abstract: "Send a signal to the main process of a job.",
+        usage: "holdfast signal KEY … SIGNAL [options]",
         discussion: """
             The job can run on any host, and need not be ready yet. The signal is never delivered \
             twice, and never to a later run. The output has the form 'HOST PID'.
@@ -27,28 +28,36 @@ struct SignalCommand: ParsableCommand {
               holdfast signal web USR1
             """)
 
-    @Argument(help: "The job's name.", completion: .keys, transform: Key.argument)
-    var key: Key
-
     @Argument(
-        help: "The signal's name or number, such as HUP, SIGUSR1 or 15.",
-        completion: .list(SignalName.names))
-    var signal: String
+        help: .init(
+            "Job names, patterns or templates, and then the signal, such as HUP, SIGUSR1 or 15.",
+            valueName: "key"), completion: .keysOrSignals)
+    var words: [String]
 
     @Flag(help: "Print the job's status as JSON.")
     var json = false
 
     @OptionGroup var connection: ConnectionOptions
 
+    private var signal: String { self.words.last ?? "" }
+
     func validate() throws {
+        guard self.words.count > 1 else { throw ValidationError("name a job, and then the signal") }
+        _ = try self.words.dropLast().map(KeyPattern.argument)
         guard SignalName.number(self.signal.uppercased()) == nil else { return }
         throw ValidationError(
             "'\(self.signal)' is not a signal; use a name such as HUP or USR1, or a number")
     }
 
     func run() throws {
-        let document = try self.connection.client().send(
-            EndpointRequest(.signalJob, self.key.text).with(.signalName, self.signal))
-        if self.json { try Output.json(document) } else { RunLocationPrinter.print(document) }
+        let patterns = try self.words.dropLast().map(KeyPattern.argument)
+        let client = try self.connection.client()
+        let jobs = try JobSelection(patterns, to: "signal", client) { $0.host != nil }
+        try jobs.forEach { key in
+            let document = try client.send(
+                EndpointRequest(.signalJob, key.text).with(.signalName, self.signal))
+            guard !self.json else { return try Output.json(document) }
+            RunLocationPrinter.print(document, isNamed: !jobs.isSingle)
+        }
     }
 }

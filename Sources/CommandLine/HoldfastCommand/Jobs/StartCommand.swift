@@ -15,6 +15,9 @@ struct StartCommand: ParsableCommand {
             The command waits until the job is ready. Without --timeout, it keeps waiting after 30s \
             for a run that is still within its 'ready.timeout'.
 
+            With several jobs, each line begins with the job's name. A pattern does not select \
+            finished jobs.
+
             EXIT STATUS:
               0   The job is running, or is scheduled for its next tick.
               1   The job failed.
@@ -27,18 +30,31 @@ struct StartCommand: ParsableCommand {
               holdfast start web
             """)
 
-    @Argument(help: "The job's name.", completion: .keys, transform: Key.argument)
-    var key: Key
+    @Argument(help: JobSelection.help, completion: .keys, transform: KeyPattern.argument)
+    var keys: [KeyPattern]
 
     @OptionGroup var waitOptions: WaitOptions
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
         let client = try self.connection.client()
-        let document = try client.start(
-            self.key, "start", self.waitOptions, with: EndpointRequest(.startJob, self.key.text))
-        if self.waitOptions.json { try Output.json(document) }
-        guard !self.waitOptions.noWait else { return }
-        try RunLocationPrinter.showOutcome(document, quiet: self.waitOptions.json)
+        let jobs = try JobSelection(self.keys, to: "start", client) { $0.phase != .finished }
+        var statuses: [Key: KeyDocument] = [:]
+        // A job may depend on a later one. A failure is reported by the second request.
+        for key in jobs.keys.dropFirst() where !self.waitOptions.noWait {
+            statuses[key] = try? client.send(EndpointRequest(.startJob, key.text))
+        }
+        try jobs.forEach { key in
+            // A second request to start would repeat a job that has finished in the meantime.
+            let document =
+                statuses[key].map { $0.phase != .scheduled } == true
+                ? try client.waitUntilReady(key, above: 0, timeout: CommandDeadline.remaining)
+                : try client.start(
+                    key, "start", self.waitOptions, with: EndpointRequest(.startJob, key.text))
+            if self.waitOptions.json { try Output.json(document) }
+            guard !self.waitOptions.noWait else { return }
+            try RunLocationPrinter.showOutcome(
+                document, quiet: self.waitOptions.json, isNamed: !jobs.isSingle)
+        }
     }
 }

@@ -34,17 +34,16 @@ struct StopCommand: ParsableCommand {
               holdfast stop web --timeout 5m
             """)
 
-    @Argument(
-        help: .init("The names of the jobs.", valueName: "key"), completion: .keys,
-        transform: Key.argument)
-    var keys: [Key]
+    @Argument(help: JobSelection.help, completion: .keys, transform: KeyPattern.argument)
+    var keys: [KeyPattern]
 
     @OptionGroup var waitOptions: WaitOptions
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
         let client = try self.connection.client()
-        let groups = self.keys.count == 1 ? [self.keys] : try self.stopOrder(client)
+        let keys = try JobSelection(self.keys, to: "stop", client) { $0.phase != .finished }.keys
+        let groups = keys.count == 1 ? [keys] : try self.stopOrder(of: keys, client)
         for (index, group) in groups.enumerated() {
             // The jobs of one group stop at the same time.
             for key in group.dropFirst() where !self.waitOptions.noWait {
@@ -54,15 +53,15 @@ struct StopCommand: ParsableCommand {
                 try self.stop(key, client, before: Array(groups[(index + 1)...].joined()))
             }
         }
-        client.warnOfDependents(of: self.keys.map(\.text))
+        client.warnOfDependents(of: keys.map(\.text))
     }
 
     /// Groups the named jobs so that each comes before the jobs that it depends on, even
     /// indirectly.
     ///
     /// - Throws: `APIFailure` if a named job does not exist.
-    private func stopOrder(_ client: HoldfastClient) throws -> [[Key]] {
-        let named = Set(self.keys)
+    private func stopOrder(of keys: [Key], _ client: HoldfastClient) throws -> [[Key]] {
+        let named = Set(keys)
         var (unread, seen) = (named.sorted(), named)
         var jobs: [(key: Key, dependencies: [Key])] = []
         while let key = unread.popLast() {

@@ -99,3 +99,11 @@ package enum Formatting {
     }
 
 }
+
+extension Formatting {
+    /// Returns the first few of some names, quoted for the shell, and the number of the others.
+    static func names(_ names: [String]) -> String {
+        names.prefix(5).map(TerminalSanitizer.shellQuote).joined(separator: ", ")
+            + (names.count > 5 ? " and \(names.count - 5) more" : "")
+    }
+}

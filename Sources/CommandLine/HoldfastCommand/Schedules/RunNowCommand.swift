@@ -18,7 +18,7 @@ struct RunNowCommand: ParsableCommand {
             that of the last attempt, or 128 plus its signal number. It is 0 for every code in \
             'success_codes', 127 if the job could not start, and 74 if its host was lost. It is 1 \
             if the run was skipped, or was cut short and exited with 0. Ctrl-C and --timeout do \
-            not stop the run.
+            not stop the run. Several jobs then run in turn, until one fails.
 
             EXIT STATUS:
               0   The run was requested.
@@ -39,8 +39,8 @@ struct RunNowCommand: ParsableCommand {
     private static let outageTimeout = Duration.seconds(60)
     private static let pollInterval = Duration.milliseconds(200)
 
-    @Argument(help: "The job's name.", completion: .keys, transform: Key.argument)
-    var key: Key
+    @Argument(help: JobSelection.help, completion: .keys, transform: KeyPattern.argument)
+    var keys: [KeyPattern]
 
     @Flag(help: "Wait for the run to finish, and exit with its status.")
     var wait = false
@@ -57,33 +57,38 @@ struct RunNowCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.connection.client()
-        let timer = try client.wait { try await $0.runNow(self.key.text) }
+        let jobs = try JobSelection(self.keys, to: "run", client) { $0.timeZone != nil }
+        try jobs.forEachUntilFailure { try self.run($0, client) }
+    }
+
+    private func run(_ key: Key, _ client: HoldfastClient) throws {
+        let timer = try client.wait { try await $0.runNow(key.text) }
         guard self.wait else {
             guard !self.json else { return try Output.json(timer) }
             return Output.line(
-                "requested a run of '\(self.key)'; see 'holdfast history \(shell: self.key)' for "
+                "requested a run of '\(key)'; see 'holdfast history \(shell: key)' for "
                     + "the result")
         }
         guard let time = timer.manualTick else {
             throw CommandFailure(
-                summary: "job '\(self.key)' did not run", why: "another request canceled the run",
-                next: "see 'holdfast history \(shell: self.key)'", exitStatus: .negative)
+                summary: "job '\(key)' did not run", why: "another request canceled the run",
+                next: "see 'holdfast history \(shell: key)'", exitStatus: .negative)
         }
         // The times are in the job's zone, like those of 'history'.
         let formatter = RelativeTimeFormatter.of(zone: timer.timeZone)
-        let tick = try TerminalWaitNotice.during("\(self.key) to finish") {
-            try self.waitForOutcome(of: time, formatter, client)
+        let tick = try TerminalWaitNotice.during("\(key) to finish") {
+            try self.waitForOutcome(of: key, at: time, formatter, client)
         }
         let status = Self.exitStatus(of: tick)
         if self.json { try Output.json(tick) }
-        let text = "job '\(self.key)' " + formatter.replacingTimestamps(in: tick.text)
+        let text = "job '\(key)' " + formatter.replacingTimestamps(in: tick.text)
         guard status != 0 else {
             if !self.json { Output.line(TerminalSanitizer.sanitize(text)) }
             return
         }
         let hint =
-            tick.token.map { "holdfast logs \(shell: self.key) --run \(shell: $0)" }
-            ?? "holdfast history \(shell: self.key)"
+            tick.token.map { "holdfast logs \(shell: key) --run \(shell: $0)" }
+            ?? "holdfast history \(shell: key)"
         Output.report(
             CommandFailure(summary: text, why: "", next: "see '\(hint)'", exitStatus: .negative))
         throw ExitCode(status)
@@ -91,7 +96,7 @@ struct RunNowCommand: ParsableCommand {
 
     /// Waits until the manual run that was requested at `time` has an outcome.
     private func waitForOutcome(
-        of time: String, _ formatter: RelativeTimeFormatter, _ client: HoldfastClient
+        of key: Key, at time: String, _ formatter: RelativeTimeFormatter, _ client: HoldfastClient
     ) throws(APIFailure)
         -> ScheduleTickDocument
     {
@@ -99,7 +104,7 @@ struct RunNowCommand: ParsableCommand {
         while true {
             do {
                 let tick = try client.send(
-                    EndpointRequest(.explainTick, self.key.text).with(.tickTime, time))
+                    EndpointRequest(.explainTick, key.text).with(.tickTime, time))
                 guard tick.isManual else {
                     state = "it is no longer in the history; raise 'history_limit'"
                     break
@@ -121,8 +126,8 @@ struct RunNowCommand: ParsableCommand {
             usleep(useconds_t(Self.pollInterval / .microseconds(1)))
         }
         throw APIFailure(
-            status: 504, summary: "stopped waiting for the run of '\(self.key)'", why: state,
-            next: "the run was not canceled; see 'holdfast history \(shell: self.key)' for its "
+            status: 504, summary: "stopped waiting for the run of '\(key)'", why: state,
+            next: "the run was not canceled; see 'holdfast history \(shell: key)' for its "
                 + "result", exit: .temporary)
     }
 

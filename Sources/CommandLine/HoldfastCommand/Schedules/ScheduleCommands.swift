@@ -56,8 +56,8 @@ struct PauseCommand: ParsableCommand {
               holdfast pause payments --for 10m
             """)
 
-    @Argument(help: "The name of the job or queue.", completion: .keys, transform: Key.argument)
-    var key: Key
+    @Argument(help: JobSelection.help, completion: .keys, transform: KeyPattern.argument)
+    var keys: [KeyPattern]
 
     @Option(
         name: .customLong("for"),
@@ -77,18 +77,25 @@ struct PauseCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.connection.client()
-        let timer = try client.unlessQueue(self.key) {
-            try await $0.pauseSchedule(self.key.text, for: self.duration, note: self.note)
+        let jobs = try JobSelection(self.keys, to: "pause", client) {
+            $0.timeZone != nil || $0.tasks != nil
+        }
+        try jobs.forEach { try self.pause($0, client) }
+    }
+
+    private func pause(_ key: Key, _ client: HoldfastClient) throws {
+        let timer = try client.unlessQueue(key) {
+            try await $0.pauseSchedule(key.text, for: self.duration, note: self.note)
         }
         guard let timer else {
             return try self.options.show(
                 client.wait {
-                    try await $0.pauseQueue(self.key.text, for: self.duration, note: self.note)
+                    try await $0.pauseQueue(key.text, for: self.duration, note: self.note)
                 })
         }
         let note = timer.state == .paused ? timer.note : nil
         try self.options.show(
-            timer, "'\(self.key)' is \(note ?? "paused; a run in progress continues")")
+            timer, "'\(key)' is \(note ?? "paused; a run in progress continues")")
     }
 }
 
@@ -113,24 +120,31 @@ struct ResumeCommand: ParsableCommand {
               holdfast resume nightly-invoice
             """)
 
-    @Argument(help: "The name of the job or queue.", completion: .keys, transform: Key.argument)
-    var key: Key
+    @Argument(help: JobSelection.help, completion: .keys, transform: KeyPattern.argument)
+    var keys: [KeyPattern]
 
     @OptionGroup var options: ScheduleOutputOptions
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
         let client = try self.connection.client()
-        let timer = try client.unlessQueue(self.key) { try await $0.resumeSchedule(self.key.text) }
-        guard let timer else {
-            return try self.options.show(client.wait { try await $0.resumeQueue(self.key.text) })
+        let jobs = try JobSelection(self.keys, to: "resume", client) {
+            $0.timeZone != nil || $0.tasks != nil
         }
-        let start = "holdfast start \(shell: self.key)"
+        try jobs.forEach { try self.resume($0, client) }
+    }
+
+    private func resume(_ key: Key, _ client: HoldfastClient) throws {
+        let timer = try client.unlessQueue(key) { try await $0.resumeSchedule(key.text) }
+        guard let timer else {
+            return try self.options.show(client.wait { try await $0.resumeQueue(key.text) })
+        }
+        let start = "holdfast start \(shell: key)"
         let next =
             timer.state == .stopped
             ? ", but the job is stopped; run '\(start)' to start it"
             : timer.next.map { "; next run: \($0)" } ?? ""
-        try self.options.show(timer, "resumed the schedule of '\(self.key)'\(next)")
+        try self.options.show(timer, "resumed the schedule of '\(key)'\(next)")
     }
 }
 
@@ -183,8 +197,8 @@ struct AcknowledgeCommand: ParsableCommand {
               holdfast acknowledge nightly-invoice --again
             """)
 
-    @Argument(help: "The job's name.", completion: .keys, transform: Key.argument)
-    var key: Key
+    @Argument(help: JobSelection.help, completion: .keys, transform: KeyPattern.argument)
+    var keys: [KeyPattern]
 
     @Flag(help: "Run the lost tick again.")
     var again = false
@@ -193,13 +207,21 @@ struct AcknowledgeCommand: ParsableCommand {
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
-        let timer = try self.connection.client().wait {
-            try await $0.acknowledgeTick(of: self.key.text, runAgain: self.again)
+        let client = try self.connection.client()
+        let jobs = try JobSelection(self.keys, to: "acknowledge", client) {
+            $0.timeZone != nil && $0.waitCause == .held
+        }
+        try jobs.forEach { try self.acknowledge($0, client) }
+    }
+
+    private func acknowledge(_ key: Key, _ client: HoldfastClient) throws {
+        let timer = try client.wait {
+            try await $0.acknowledgeTick(of: key.text, runAgain: self.again)
         }
         try self.options.show(
             timer,
             self.again
-                ? "the lost tick of '\(self.key)' will run again"
-                : "recorded the tick of '\(self.key)' as lost; the schedule continues")
+                ? "the lost tick of '\(key)' will run again"
+                : "recorded the tick of '\(key)' as lost; the schedule continues")
     }
 }

@@ -1,4 +1,5 @@
 internal import HoldfastCore
+internal import HoldfastRecords
 
 /// The conversion of timers to schedules.
 ///
@@ -73,25 +74,55 @@ extension SystemdServiceConverter {
         return ("every", DurationFormat.format(interval), directive.line)
     }
 
+    /// Returns the time zone with which a calendar expression ends, if it has one.
+    private static func zone(of expression: String) -> String? {
+        let words = expression.words
+        guard let last = words.dropFirst().last, last.utf8.first?.isLetter == true,
+            !words[0].hasSuffix(",")
+        else { return nil }
+        return last
+    }
+
+    /// Groups the calendar triggers that have the same settings, so that they become one list.
+    private static func grouped(_ schedules: [ScheduleFields]) -> [[ScheduleFields]] {
+        func settings(_ fields: ScheduleFields) -> [String] {
+            [fields[0].name, Self.zone(of: fields[0].value) ?? ""] + fields.dropFirst().map(\.value)
+        }
+        var groups: [[ScheduleFields]] = []
+        for fields in schedules {
+            if fields[0].name == "calendar", let last = groups.last, last.count < Limits.ruleCount,
+                settings(last[0]) == settings(fields)
+            {
+                groups[groups.count - 1].append(fields)
+            } else {
+                groups.append([fields])
+            }
+        }
+        return groups
+    }
+
     /// Adds the job to the import, once for each schedule.
     func addJobs(for schedules: [ScheduleFields]) {
         guard !schedules.isEmpty else { return self.context.add(self.job) }
-        for (index, fields) in schedules.enumerated() where !self.context.isFull {
+        let groups = Self.grouped(schedules)
+        for (index, group) in groups.enumerated() where !self.context.isFull {
+            let fields = group[0]
             var job = index == 0 ? self.job : self.job.withoutComments
             let (trigger, expression, line) = fields[0]
             let timeout = job.fields["schedule.timeout"]
             for (name, value, line) in fields { job.set("schedule." + name, value, line) }
             if let timeout { job.set("schedule.timeout", timeout.value, timeout.line) }
-            // A calendar expression can end with its own time zone.
-            let hasZone =
-                expression.words.dropFirst().last.map { $0.utf8.first?.isLetter == true } == true
-                && !expression.words[0].hasSuffix(",")
-            if trigger == "calendar", !hasZone { self.context.setTimeZone(of: &job, line) }
+            if group.count > 1 {
+                job.set("schedule.calendar", .list(group.map { $0[0].value }), line)
+            }
+            if trigger == "calendar", Self.zone(of: expression) == nil {
+                self.context.setTimeZone(of: &job, line)
+            }
             if index > 0 { job.key += "-\(index + 1)" }
-            if schedules.count > 1 {
+            if groups.count > 1 {
                 job.warn(
                     line,
-                    "A job has one schedule, so each trigger is now a job of its own, and their "
+                    "A job has one schedule, so each kind of trigger is now a job of its own, and their "
                         + "runs can overlap. Merge the schedules, or use 'holdfast lock'.")
             }
             self.context.add(job)

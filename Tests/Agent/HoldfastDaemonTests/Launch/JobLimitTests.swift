@@ -34,9 +34,9 @@ struct JobLimitTests {
         "[" + Array(repeating: "/bin/true", count: count).joined(separator: ",") + "]"
     }
 
-    private static func labels(_ count: Int) -> String {
+    private static func labels(_ count: Int, from first: Int = 100) -> String {
         let pairs = (0..<count).map {
-            Self.text(Limits.labelNameBytes - 3) + "\(100 + $0): "
+            Self.text(Limits.labelNameBytes - 3) + "\(first + $0): "
                 + Self.text(Limits.labelValueBytes)
         }
         return "{" + pairs.joined(separator: ",") + "}"
@@ -198,7 +198,7 @@ struct JobLimitTests {
         let spec = try Self.read(
             "command: [/bin/true, \(Self.text(Limits.jobCommandBytes - 11))], "
                 + "directory: /\(Self.text(4094)), schedule: {every: 1h, history_limit: 1000}, "
-                + "hosts: {require: \(Self.labels(64)), prefer: \(Self.labels(64))}")
+                + "hosts: {require: \(Self.labels(64)), prefer: \(Self.labels(64, from: 200))}")
         var record = Self.record(of: spec)
         var state = ScheduleState(since: WallTime(milliseconds: 0))
         state.outcomes = try (0..<Limits.keptTickCount + 2 * Limits.queuedTickCount).map { number in

@@ -76,7 +76,7 @@ struct APIServicesTests {
     func startScheduled() throws {
         let host = try SingleHostCluster()
         let key = try Key("nightly")
-        let job = JobSpec(command: ["/bin/true"], schedule: JobSchedule(.cron("30 2 * * *")))
+        let job = JobSpec(command: ["/bin/true"], schedule: JobSchedule(.cron(["30 2 * * *"])))
         let document: KeyDocument = try host.run { client, promise in
             let service = SingleHostCluster.services(of: client)
             func start() {

@@ -340,7 +340,7 @@ struct ScheduleTickDocumentBuilderTests {
 
     @Test("A past tick that is delayed by jitter still counts as the next tick")
     func tickDelayedByJitter() throws {
-        let schedule = JobSchedule(.cron("0 * * * *"), jitter: .seconds(3000))
+        let schedule = JobSchedule(.cron(["0 * * * *"]), jitter: .seconds(3000))
         let due =
             try TickCalendar(schedule, key: try Key("job"), zone: .utc)
             .due(Self.time(3600)).milliseconds / 1000

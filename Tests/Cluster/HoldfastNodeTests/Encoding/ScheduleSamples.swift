@@ -7,9 +7,9 @@ enum ScheduleSamples {
     private static let now = WallTime(milliseconds: 1_700_000_000_123)
 
     static let schedules: [JobSchedule] = [
-        JobSchedule(.cron("* * * * *")),
+        JobSchedule(.cron(["* * * * *"])),
         JobSchedule(
-            .calendar("Mon..Fri *-*-* 09:00"), zone: "Europe/Berlin", gap: .skip,
+            .calendar(["Mon..Fri *-*-* 09:00"]), zone: "Europe/Berlin", gap: .skip,
             repeated: .both, jitter: .seconds(30),
             dailyWindow: .init(startSecond: 3600, endSecond: 86_399), until: now,
             missed: MissedTickPolicy(run: .all, within: .seconds(60), maximumCount: 100),
@@ -20,7 +20,8 @@ enum ScheduleSamples {
         JobSchedule(
             .every(.seconds(90), anchor: now), gap: .shift, repeated: .last,
             missed: MissedTickPolicy(run: .once), overlap: .replace, onLost: .hold),
-        JobSchedule(.cron("@daily"), repeated: .first, overlap: .queue(count: 1, maximumAge: nil)),
+        JobSchedule(
+            .cron(["@daily"]), repeated: .first, overlap: .queue(count: 1, maximumAge: nil)),
     ]
 
     static let runResult = TickRunResult(
@@ -72,7 +73,7 @@ enum ScheduleSamples {
             .decideTicks(
                 DueTickDecisionPlan(
                     generation: 3, after: now,
-                    missed: TickOutcome.MissReason.allCases.map {
+                    missed: TickOutcome.MissReason.allCases.suffix(Limits.missedRangeCount).map {
                         DueTickDecisionPlan.MissedRange(first: now, last: now, count: 7, reason: $0)
                     }, due: [now, now]),
                 session: EncodingSamples.session, nonce: nonce, at: now),

@@ -93,6 +93,45 @@ struct DrainTests {
         #expect(Self.events(.hostUndrained, cluster).map(\.host) == [host])
     }
 
+    @Test("C9: A drained host runs ticks and new jobs only while the other eligible host is down")
+    func lastResort() throws {
+        var cluster = try TestCluster.serving()
+        let (a, b, c, tick, once) = (name("a"), name("b"), name("c"), key("tick"), key("once"))
+        for host in [a, b] { Self.drain(host, HostRecord.Drain(until: nil), &cluster) }
+        let schedule = JobSchedule(.every(.seconds(2), anchor: cluster.currentTime.wall))
+        Self.declare(tick, Self.service { $0.schedule = schedule }, &cluster)
+        Self.declare(
+            key("pinned"),
+            Self.service { ($0.schedule, $0.placement) = (schedule, Self.pinned(a)) }, &cluster)
+        cluster.run(for: .seconds(3))
+        #expect(cluster.runners(of: tick) == [c])
+        cluster.crashMachine(c)
+        Self.declare(once, Self.service { $0.restart.condition = .never }, &cluster)
+        cluster.run(for: .seconds(11))
+        #expect(cluster.runners(of: tick).count == 1 && cluster.runners(of: once).count == 1)
+        let outcomes = cluster.cachedRecord(key("pinned"), on: b)?.schedule?.outcomes
+        #expect(outcomes?.map(\.kind) == [.missed(.drained)])
+        #expect(cluster.hosts[a]?.node?.lockView.drainedJobs == nil)
+    }
+
+    @Test("C9: A rebalance moves every job that a drain would, and counts the others")
+    func movableJobs() throws {
+        var cluster = try TestCluster.serving()
+        let others = [name("b"), name("c")]
+        for host in others { Self.drain(host, HostRecord.Drain(until: nil), &cluster) }
+        for index in 0..<6 {
+            let spec = Self.service { $0.restart.condition = index < 2 ? .never : .onFailure }
+            Self.declare(key("\(index)"), spec, &cluster)
+        }
+        cluster.run(for: .seconds(2))
+        for host in others { Self.drain(host, nil, &cluster) }
+        guard
+            case .membership(.moves(let moves)) = cluster.perform(
+                .rebalance(isDryRun: true), at: name("a"))
+        else { throw CancellationError() }
+        #expect(moves.map(\.key.text) == ["2", "3", "4", "5"])
+    }
+
     @Test("C9: A timed drain expires even if the agent restarted in the meantime")
     func drainExpiresAcrossRestart() throws {
         var cluster = try TestCluster.serving()

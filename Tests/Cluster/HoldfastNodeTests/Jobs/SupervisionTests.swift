@@ -101,7 +101,7 @@ struct SupervisionTests {
         }
     }
 
-    @Test("C17: A job that ends must have succeeded under its present definition")
+    @Test("C17: A job that ends must have succeeded once, and a new definition does not undo that")
     func finishedDependency() throws {
         var cluster = try TestCluster.serving()
         func reasons() -> [UnmetDependency.Reason]? {
@@ -124,7 +124,14 @@ struct SupervisionTests {
         _ = cluster.perform(.change(self.db, .stop), at: self.a)
         #expect(reasons() == [])
         cluster.declare(self.db, preferring: self.b) { $0.restart.condition = .never }
-        #expect(reasons() == [.stopped])
+        #expect(reasons() == [])
+        _ = cluster.perform(.change(self.db, .start), at: self.a)
+        cluster.run(for: .seconds(1))
+        cluster.exit(self.db, on: self.b, code: 1)
+        cluster.crashMachine(self.c)
+        cluster.run(for: .seconds(10))
+        #expect(cluster.runners(of: self.app).count == 1, "the dependent fails over")
+        #expect(cluster.cachedRecord(self.db, on: self.a)?.delaysChange(ofDependent: nil) == true)
     }
 
     @Test(
@@ -146,6 +153,31 @@ struct SupervisionTests {
         cluster.report(self.db)
         cluster.run(for: .milliseconds(100))
         #expect(cluster.runners(of: self.app) == [name(host)])
+    }
+
+    @Test("C17: A tick waits for the latest tick of a scheduled dependency", arguments: ["c", "d"])
+    func scheduledDependency(host: String) throws {
+        var cluster = host == "d" ? try TestCluster.withNonVoters() : try TestCluster.serving()
+        let schedule = JobSchedule(.every(.seconds(4), anchor: cluster.currentTime.wall))
+        cluster.declare(self.db, preferring: self.b) { $0.schedule = schedule }
+        cluster.declare(self.app, preferring: name(host)) {
+            ($0.dependencies, $0.placement.require) = ([self.db], $0.placement.prefer)
+            $0.schedule = schedule
+        }
+        // The last run overlaps the next tick, for which it then stands.
+        for (code, seconds) in [(0, 1), (1, 1), (0, 5)] as [(UInt8, Int)] {
+            let isRunning = cluster.run(
+                until: { !$0.runners(of: self.db).isEmpty }, within: .seconds(5))
+            try #require(isRunning)
+            cluster.run(for: .seconds(seconds))
+            #expect(cluster.runners(of: self.app).isEmpty)
+            cluster.exit(self.db, on: cluster.runners(of: self.db)[0], code: code)
+            cluster.run(for: .milliseconds(300))
+            #expect(cluster.runners(of: self.app) == (code == 0 ? [name(host)] : []))
+            if code == 0 { cluster.exit(self.app, on: name(host), code: 0) }
+        }
+        let outcomes = cluster.cachedRecord(self.app, on: self.a)?.schedule?.outcomes
+        #expect(outcomes?.filter { $0.kind == .missed(.dependency) }.map(\.count) == [2])
     }
 
     @Test(

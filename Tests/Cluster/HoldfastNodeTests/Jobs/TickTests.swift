@@ -414,7 +414,7 @@ struct TickTests {
     @Test("New time zone rules move a timer that is already set")
     func newZoneRulesMoveTimer() throws {
         var cluster = try TestCluster.serving()
-        try self.declareJob(&cluster, Self.spec { $0.rule = .cron("* * * * *") })
+        try self.declareJob(&cluster, Self.spec { $0.rule = .cron(["* * * * *"]) })
         cluster.run(for: .seconds(1))
         let rules = TimeZoneRules(name: .utc, firstOffsetSeconds: 10, transitions: [], rule: nil)
         for host in TestCluster.names {

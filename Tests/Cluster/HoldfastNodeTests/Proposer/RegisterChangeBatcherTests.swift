@@ -150,7 +150,7 @@ struct RegisterChangeBatcherTests {
     func retriedRunNowIsUnknown() throws {
         let schedule = KeyRecordChange.schedule(
             .declare(
-                JobSpec(command: ["/bin/true"], schedule: JobSchedule(.cron("* * * * *"))),
+                JobSpec(command: ["/bin/true"], schedule: JobSchedule(.cron(["* * * * *"]))),
                 request: Self.nonce(1), at: WallTime(milliseconds: 0)))
         var first = self.makeBatcher(nil)
         #expect(first.add(Self.pending(schedule), isClosed: { _ in false }) == .applied)

@@ -328,7 +328,7 @@ struct BoundedStepTests {
     @Test("A delayed clock message does not change the cluster time")
     func delayedClockMessageKeepsClusterTime() throws {
         var cluster = try TestCluster.serving()
-        let spec = JobSpec(command: ["/bin/true"], schedule: JobSchedule(.cron("0 0 1 1 *")))
+        let spec = JobSpec(command: ["/bin/true"], schedule: JobSchedule(.cron(["0 0 1 1 *"])))
         _ = cluster.perform(.change(key("s"), .declare(spec)), at: self.a)
         cluster.run(for: .seconds(5))
         let before = try #require(cluster.hosts[self.a]?.node?.clock.changeCount)

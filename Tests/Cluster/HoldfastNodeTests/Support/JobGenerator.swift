@@ -48,7 +48,7 @@ struct JobGenerator {
     private mutating func schedule() -> JobSchedule {
         let anchor = WallTime(milliseconds: 0)
         let rules: [JobSchedule.Rule] = [
-            .cron("0 0 1 1 *"), .calendar("yearly"), .every(.seconds(86_400), anchor: anchor),
+            .cron(["0 0 1 1 *"]), .calendar(["yearly"]), .every(.seconds(86_400), anchor: anchor),
         ]
         return JobSchedule(
             self.pick(rules), overlap: self.pick([.skip, .replace]),
@@ -67,8 +67,8 @@ struct JobGenerator {
         if self.oneIn(2) { spec.user = self.text(self.pick([1, 255]), isPlain: true) }
         if self.oneIn(2) { spec.group = self.text(self.pick([1, 255]), isPlain: true) }
         if self.oneIn(4) { spec.placement.require = self.labels() }
-        if self.oneIn(2) { spec.placement.prefer = self.labels() }
-        if self.oneIn(4) { spec.placement.spread = self.oneIn(2) ? .host : .zone }
+        // A preference for a required label has no effect, so a jobs file cannot have one.
+        if spec.placement.require.isEmpty, self.oneIn(2) { spec.placement.prefer = self.labels() }
         if self.oneIn(2) { spec.attributes = [.umask: 0o777, .nice: 19] }
         if self.oneIn(2) { spec.stop = StopPolicy(signal: 2, grace: Limits.jobDuration) }
         if self.oneIn(2) { spec.freezeLimit = Limits.jobDuration }

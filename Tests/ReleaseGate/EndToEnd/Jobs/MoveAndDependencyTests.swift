@@ -69,9 +69,11 @@ extension EndToEndTests {
                 try cluster.expectCommand("holdfast restart web --timeout 20s")
                 let release =
                     "{version: 1, jobs: {nightly: {shell: id, schedule: {every: 30d}}, "
-                    + "web: {command: [sleep, 9], depends_on: nightly}}}"
+                    + "web: {command: [sleep, 900], depends_on: nightly}}}"
+                try cluster.expectCommand("echo '\(release)' | holdfast apply -")
                 try cluster.expectCommand(
-                    "echo '\(release)' | holdfast apply -", status: 65, prints: "by itself first")
+                    "echo '\(release)' | sed 's/nightly/weekly/g; s/ 9/ 99/' | holdfast apply -",
+                    status: 65, prints: "by itself first")
             }
         }
 

@@ -119,7 +119,7 @@ struct SharedJobWorker: Sendable {
         case .created, .changed, .unchanged:
             self.report.completed += 1
             self.report.recorder.complete(operationID, .done, at: Self.now())
-        case .failed:
+        case .failed, .deferred:
             self.report.rejected += 1
             self.report.recorder.discard(operationID)
         case .unknown, nil:

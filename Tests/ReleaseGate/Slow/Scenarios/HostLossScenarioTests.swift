@@ -18,7 +18,7 @@ struct HostLossScenarioTests {
         let key = scenario.key
         // A schedule makes the hosts compare their wall clocks, which differ by hours here.
         var yearly = Scenario.spec
-        yearly.schedule = JobSchedule(.cron("0 0 1 1 *"))
+        yearly.schedule = JobSchedule(.cron(["0 0 1 1 *"]))
         yearly.restart = RestartPolicy()
         scenario.simulation.request(.change(try Key("yearly"), .declare(yearly)), on: 0)
         scenario.simulation.run(for: .seconds(3))

@@ -41,6 +41,8 @@ package enum FaultProfile: String, CaseIterable, Sendable {
     case distance
     /// One wall clock of two servers, or of two with a witness, is wrong, while agents restart.
     case clocks
+    /// Most hosts are drained and one is off, while jobs with dependencies and tasks are due.
+    case drains
     /// Partitions, with kills that take effect too late.
     ///
     /// This breaks an assumption, so violations are expected.
@@ -82,6 +84,7 @@ package enum FaultProfile: String, CaseIterable, Sendable {
         case .outages: return Self.outages(seed)
         case .distance: return Self.distance(seed)
         case .clocks: return Self.clocks(seed)
+        case .drains: return Self.drains(seed)
         case .undying:
             var settings = Self.short(seed, keys: 1, Self.partitions(_:))
             settings.plan.slowKills = 1
@@ -151,6 +154,20 @@ package enum FaultProfile: String, CaseIterable, Sendable {
         settings.hostWithWrongClock = Int(seed / 2) % settings.hostCount
         (settings.hasSchedules, settings.isCalm) = (seed % 5 != 0, true)
         settings.faultPhase = .seconds(45)
+        return settings
+    }
+
+    private static func drains(_ seed: UInt64) -> SimulationSettings {
+        var settings = Self.short(seed, keys: 3) { plan in
+            (plan.requests, plan.lockRequests) = (1, 0.3)
+            (plan.spontaneousExits, plan.maximumLifetime) = (0.3, .seconds(4))
+        }
+        settings.hostCount = [3, 3, 4, 5][Int(seed % 4)]
+        settings.hasWitness = seed % 4 == 1
+        (settings.hasDrains, settings.hasSchedules, settings.hasQueues) = (
+            true, true, seed % 3 == 0
+        )
+        (settings.needsSynchronizedClocks, settings.faultPhase) = (true, .seconds(20))
         return settings
     }
 

@@ -11,6 +11,7 @@ extension Simulation {
         self.stepQueues()
         self.stepControllers()
         self.stepSupervision()
+        self.stepDrains()
         if self.haveFaultsEnded {
             if !self.hasConverged { self.lastUnconvergedAt = self.now }
             return

@@ -267,6 +267,7 @@ extension Simulation {
     private mutating func launch(_ host: Int, _ name: RunID, _ epoch: Epoch, _ spec: JobSpec) {
         self.checker.tasks.recordLaunchRequest(name, spec)
         self.checker.checkDependencies(of: name, spec)
+        self.checkLaunchAfterTicks(name, spec)
         if self.isWitness(self.hosts[host]), self.isMember(self.hosts[host]) {
             self.checker.fail(.launchRequiresClaim, "the witness launches \(name)")
         }

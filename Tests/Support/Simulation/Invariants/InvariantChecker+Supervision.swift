@@ -67,9 +67,11 @@ extension InvariantChecker {
         if let last = record.lastOutcome, last.status == .succeeded {
             self.supervision.succeededTokens[key] = last.token
         }
-        let mayHaveFinished = record.job?.spec.isService == false || record.idleReason == .finished
+        if record.job == nil, record.holder == nil { self.supervision.succeededTokens[key] = nil }
+        let succeeded = self.supervision.succeededTokens[key]
         let hasSucceeded =
-            mayHaveFinished && self.supervision.succeededTokens[key].map(isCurrent) == true
+            record.job?.spec.isService == false
+            ? succeeded != nil : record.idleReason == .finished && succeeded.map(isCurrent) == true
         let isReady = record.holder.map { $0.isReady && !$0.isStopping } == true
         if isReady && isCurrent(record.token) || hasSucceeded {
             self.supervision.metKeys.insert(key)
@@ -105,6 +107,10 @@ extension Simulation {
 
     /// Returns whether a job has a good host, and its dependencies are met and stay so.
     func canConverge(_ key: Key) -> Bool {
+        // I39 covers the jobs that may wait for a dependency.
+        if self.settings.hasDrains {
+            return self.chosen(key)?.job?.spec.dependencies.isEmpty != false
+        }
         guard self.settings.hasSupervision, let record = self.chosen(key) else { return true }
         return self.hasGoodHost(record)
             && record.unmetDependencies(record: self.chosen, isClosed: { _ in false }).isEmpty

@@ -64,6 +64,8 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         case changesArrive = "I37"
         /// One wrong clock does not move the cluster time.
         case timeIsSteady = "I38"
+        /// Work that is due runs or has a recorded reason, if there is a quorum and a host that may run it.
+        case dueWorkRuns = "I39"
         /// A view allocates each sequence number once, and none that a member knows to be in use.
         case allocatedOnce = "N3"
         /// A returned sequence number is durable on all members of the view.

@@ -21,7 +21,7 @@ extension Simulation {
         let key = self.random.pick(self.keys)
         let request: NodeRequest
         switch self.random.below(20) {
-        case 0..<5: request = .change(key, .declare(self.drawSpec()))
+        case 0..<5: request = .change(key, .declare(self.drawSpec(of: key)))
         case 5..<7 where !self.settings.hasSchedules:
             request = .change(key, .run(self.drawSpec()))
         case 7..<10: request = .change(key, .start)

@@ -230,7 +230,8 @@ extension Simulation {
         else { return agent.scheduler.standBy() }
         self.refresh(&agent, from: node.cache, chance: isRival ? 0.4 : 1)
         let cached = QueueController.CachedState(
-            tasks: agent.tasks, hosts: node.candidates, configuration: self.configuration(of: host),
+            tasks: agent.tasks, hosts: { node.candidates(for: $0) },
+            configuration: self.configuration(of: host),
             entry: { [entries = agent.entries] in entries[$0] },
             key: { [keys = agent.keys] in keys[$0] })
         for operation in agent.scheduler.operations(cached, at: health.clusterTime) {

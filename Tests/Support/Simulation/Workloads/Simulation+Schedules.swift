@@ -29,7 +29,7 @@ extension Simulation {
         let random = self.random.pick([1, 1, 2, 5, 10])
         var schedule = JobSchedule(
             self.random.chance(0.2)
-                ? .cron("*/\(random == 10 ? 5 : random) * * * * *")
+                ? .cron(["*/\(random == 10 ? 5 : random) * * * * *"])
                 : .every(.seconds(random), anchor: WallTime(milliseconds: 0)), historyLimit: 1000)
         let run = self.random.pick(MissedTickPolicy.Run.allCases)
         schedule.missed = MissedTickPolicy(

@@ -1,0 +1,165 @@
+import HoldfastAPI
+import TestSupport
+import Testing
+
+@testable import ClusterHarness
+
+extension EndToEndTests {
+    @Suite("Deployments of migrations and pools", .timeLimit(.minutes(3)))
+    struct DeploymentTests {
+        private static func write(_ jobs: String, _ cluster: Cluster) throws {
+            try cluster.expectCommand("cat > jobs.yaml <<'END'\nversion: 1\njobs:\n\(jobs)\nEND")
+        }
+
+        @Test(
+            "C17: After a failed migration, the old revisions restart, and a rollback repeats nothing"
+        )
+        func failedMigration() throws {
+            try Cluster.runFormed { cluster in
+                let log = cluster.scratch.path + "/migrations"
+                func release(_ version: Int, exit status: Int) throws {
+                    try Self.write(
+                        """
+                          migrate: {shell: 'sleep 1; echo \(version) >> \(log); exit \(status)', restart: never}
+                          api: {command: [sleep, '1000'], depends_on: migrate}
+                          web: {command: [sleep, '100\(version)'], depends_on: api}
+                          report: {shell: echo \(version), depends_on: migrate, schedule: {every: 30d}}
+                        """, cluster)
+                }
+                try release(1, exit: 0)
+                try cluster.expectCommand(
+                    ": > migrations; chmod 666 migrations; holdfast apply jobs.yaml")
+                let web = try cluster.waitUntilRunning("web")
+                try release(2, exit: 1)
+                for option in ["--no-wait", ""] {
+                    try cluster.expectCommand(
+                        "holdfast apply jobs.yaml \(option)", status: 1, prints: "deferred",
+                        "2 jobs were not applied")
+                }
+                #expect(try cluster.waitUntilRunning("web").token == web.token)
+                try cluster.expectCommand(
+                    "holdfast move api && holdfast restart api web && holdfast run-now report --wait"
+                )
+                try cluster.expectCommand("holdfast undo migrate", prints: "is not run again")
+                try release(3, exit: 1)
+                try cluster.expectCommand(
+                    "holdfast apply jobs.yaml --auto-revert", status: 1, prints: "was reverted")
+                try cluster.expectCommand("holdfast ps --failed")
+                for version in [4, 1] {
+                    try release(version, exit: 0)
+                    try cluster.expectCommand(
+                        "holdfast apply jobs.yaml && holdfast get web", prints: "100\(version)")
+                }
+                try cluster.expectCommand("echo $(cat migrations).", prints: "1 2 3 4.")
+            }
+        }
+
+        @Test("A pool changes one instance at a time, stops at a failure, and loses its surplus")
+        func pool() throws {
+            try Cluster.runFormed(Cluster.Options(size: 1)) { cluster in
+                func release(_ script: String, instances: Int) throws {
+                    try Self.write("  w@: {shell: '\(script)', instances: \(instances)}", cluster)
+                }
+                let apply = "holdfast apply jobs.yaml --min-healthy-time 1s"
+                let service = "test -e \(cluster.scratch.path)/bad && exit 1; exec sleep 1000"
+                try release(service, instances: 3)
+                try cluster.expectCommand(apply)
+                let second = try cluster.waitUntilRunning("w@2")
+                try release("sleep 0.2; exit 1", instances: 3)
+                for _ in 0..<2 {
+                    try cluster.expectCommand(apply, status: 1, prints: "because w@1 has failed")
+                }
+                try cluster.expectCommand("holdfast undo w@", prints: "w@2 has not failed")
+                try cluster.expectCommand(
+                    "touch bad; HOLDFAST_MIN_HEALTHY_TIME=1s holdfast restart w@ --timeout 3s || echo status $?",
+                    prints: "did not restart w@2, w@3")
+                #expect(try cluster.waitUntilRunning("w@2").token == second.token)
+                try cluster.expectCommand(
+                    "rm bad; holdfast restart 'w*'", prints: "w@1 h1", "w@3 h1")
+                try cluster.expectCommand("holdfast stop w@1 nope", status: 4)
+                try cluster.expectCommand("holdfast stop w@ && holdfast start w@", prints: "w@2 h1")
+                try cluster.expectCommand("holdfast signal w@1 w@3 CONT", prints: "w@3 h1")
+                try release(service, instances: 1)
+                try cluster.expectCommand(
+                    "holdfast diff jobs.yaml", status: 2, prints: "w@3  (deleted)")
+                try cluster.expectCommand(apply, prints: "2 jobs deleted")
+            }
+        }
+
+        @Test(
+            "A late failure stops the rollout of a pool, and undo spares the instances that it did not reach"
+        )
+        func partialRollout() throws {
+            try Cluster.runFormed(Cluster.Options(size: 1)) { cluster in
+                func release(_ shell: String) throws {
+                    try TestFile.write(
+                        "version: 1\njobs: {x@: {shell: '\(shell)', instances: 3}}\n",
+                        to: cluster.scratch.path + "/jobs.yaml")
+                }
+                let (apply, path) = (
+                    "holdfast apply jobs.yaml --min-healthy-time", cluster.scratch.path
+                )
+                for seconds in [901, 902] {
+                    try release("exec sleep \(seconds)")
+                    try cluster.expectCommand("\(apply) 1s")
+                }
+                // The first instance fails as soon as the second one has started.
+                try release(
+                    "cd \(path); mkdir first || { touch second; exec sleep 903; }; "
+                        + "until test -e second; do sleep 0.1; done; exit 1")
+                try cluster.expectCommand(
+                    "\(apply) 2s", status: 1, prints: "not applied, because x@1 has failed")
+                try cluster.expectCommand("holdfast get x@3", prints: "sleep 902")
+                try cluster.expectCommand("holdfast undo x@1 --to 2 && holdfast undo x@2 --to 2")
+
+                try release("exec sleep 904")
+                try cluster.expectCommand(
+                    """
+                    \(apply) 1h & until holdfast get x@1 | grep -q 904; do sleep 0.1; done
+                    kill $!; until holdfast whereis x@1; do sleep 0.1; done
+                    holdfast undo x@ && test $(holdfast get x@ | grep -c 'sleep 902') = 3
+                    """, prints: "x@3 never got the latest change")
+            }
+        }
+
+        @Test(
+            "C17: 'why' explains a tick that has waited for a scheduled dependency, or was missed")
+        func scheduledDependency() throws {
+            try Cluster.runFormed(Cluster.Options(size: 1)) { cluster in
+                try cluster.apply(
+                    """
+                      backup: {shell: 'sleep 1; test ! -e \(cluster.scratch.path)/bad', schedule: {every: 4s}}
+                      prune: {command: ['true'], depends_on: backup, schedule: {every: 4s}}
+                    """)
+                try cluster.retryUntilSuccess(
+                    "holdfast why prune | grep 'had waited for backup'", within: 20)
+                try cluster.retryUntilSuccess(
+                    "touch bad; holdfast why prune | grep 'missed.*the tick of backup.*failed'",
+                    within: 20)
+            }
+        }
+
+        @Test(
+            "C9: A drain is named while it holds work back, and does not if the other hosts are down"
+        )
+        func lastResort() throws {
+            try Cluster.runFormed { cluster in
+                try cluster.expectCommand(
+                    "holdfast drain h1 && holdfast drain h2 && holdfast drain h3",
+                    prints: "No other host")
+                try cluster.apply("  tick: {command: ['true'], schedule: {every: 2s}}")
+                try cluster.retryUntilSuccess("holdfast history tick | grep drained", within: 20)
+                try cluster.expectCommand(
+                    "holdfast ps; holdfast status; true", prints: "hosts that are up are drained",
+                    "holdfast undrain h1")
+                try cluster.expectCommand(
+                    "holdfast lock a -- true || echo refused", prints: "refused")
+                cluster.hosts[2].guardProcess?.signal(15)
+                try cluster.expectCommand("holdfast undrain h3")
+                try cluster.retryUntilSuccess(
+                    "holdfast history tick | grep -E ' h[12] '", within: 30)
+                try cluster.retryUntilSuccess("holdfast lock a -- true", within: 10)
+            }
+        }
+    }
+}
