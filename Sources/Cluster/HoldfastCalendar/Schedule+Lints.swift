@@ -61,6 +61,15 @@ extension Schedule {
         let fixed = self.patterns.filter { !$0.hasWildcardTime }.map(self.zoned)
         let first = now.milliseconds.floorQuotient(by: 1_000)
         var lints: [ScheduleLint] = []
+        for (index, pattern) in self.patterns.enumerated() where self.patterns.count > 1 {
+            var single = self
+            single.rule = .pattern(pattern)
+            guard single.next(after: now) == nil, single.previous(before: now) == nil else {
+                continue
+            }
+            let reason = "expression \(index + 1) of the list never fires"
+            return [ScheduleLint(kind: .neverFires, offset: nil, reason: reason)]
+        }
         var period = self.zone.period(at: first)
         let last = self.until.map { $0.milliseconds.floorQuotient(by: 1_000) + 1 } ?? .max
         while period.end < min(first + 2 * 366 * 86_400, Self.horizonSeconds.upperBound, last) {

@@ -125,11 +125,11 @@ struct ApplyOptions: ParsableArguments {
                     exitStatus: .negative)
             }
             let key = first.key
-            let reverted = notRunning.count { $0.reverted == true }
+            let reverted = result.results.count { $0.reverted == true }
             guard reverted == 0 else {
                 throw CommandFailure(
                     summary: "\(Formatting.count(notRunning.count, "job")) failed, and "
-                        + "\(reverted) \(reverted == 1 ? "was" : "were") reverted",
+                        + "\(reverted) \(reverted == 1 ? "change was" : "changes were") reverted",
                     why: "\(first.key) \(first.note ?? "")",
                     next: "fix the jobs file or the program, and apply it again",
                     exitStatus: .negative)

@@ -72,10 +72,9 @@ struct UndoCommand: ParsableCommand {
         let pools = Dictionary(grouping: lists, by: \.key.template)
         lists.removeAll { key, list in
             guard jobs.statuses[key] != nil, let template = key.template,
-                let current = list.current,
-                let latest = pools[template]?.map(\.list).max(by: {
-                    $0.current?.applied ?? "" < $1.current?.applied ?? ""
-                }), Self.lacksLatestChange(of: latest, current)
+                let latest = pools[template]?.max(by: {
+                    $0.list.current?.applied ?? "" < $1.list.current?.applied ?? ""
+                }), let current = list.current, Self.lacksLatestChange(of: latest, key, current)
             else { return false }
             Output.error(
                 "holdfast: \(TerminalSanitizer.shellQuote(key.text)) never got the latest change, and keeps revision \(current.revision)"
@@ -97,15 +96,44 @@ struct UndoCommand: ParsableCommand {
             changes.map(\.job), from: "the earlier revisions", onFailure: .report, client)
     }
 
-    /// Returns whether a revision still has every value that another job's latest change has replaced.
+    /// Returns whether an instance still has every value that another instance's latest change has replaced.
     private static func lacksLatestChange(
-        of other: JobRevisionList, _ revision: JobRevisionDocument
+        of other: (key: Key, list: JobRevisionList), _ key: Key, _ revision: JobRevisionDocument
     ) -> Bool {
-        guard let new = other.current?.job?.fields, let own = revision.job?.fields,
-            let old = other.revisions.first(where: { !$0.current })?.job?.fields
+        guard let new = other.list.current?.job?.fields, let own = revision.job?.fields,
+            let old = other.list.revisions.first(where: { !$0.current })?.job?.fields
         else { return false }
         let changed = JobField.allCases.map(\.rawValue).filter { new[$0] != old[$0] }
-        return !changed.isEmpty && changed.allSatisfy { own[$0] == old[$0] }
+        func resembles(_ fields: JSON) -> Bool {
+            changed.allSatisfy {
+                Self.isSameExpansion(
+                    (fields[$0]?.serialized() ?? [], other.key), (own[$0]?.serialized() ?? [], key))
+            }
+        }
+        return !changed.isEmpty
+            && (changed.allSatisfy { own[$0] == old[$0] } || resembles(old) && !resembles(new))
+    }
+
+    /// Returns whether two texts differ only where `%i` has been replaced by their instances' names.
+    private static func isSameExpansion(
+        _ first: (text: [UInt8], key: Key), _ second: (text: [UInt8], key: Key)
+    ) -> Bool {
+        func name(_ key: Key) -> [UInt8] {
+            Array(key.text.utf8.dropFirst(key.template?.text.utf8.count ?? 0))
+        }
+        let names = (name(first.key), name(second.key))
+        // Each position is a pair of offsets up to which the texts match.
+        var (positions, seen) = ([[0, 0]], Set<[Int]>())
+        while let position = positions.popLast() {
+            guard seen.insert(position).inserted else { continue }
+            let rests = (first.text[position[0]...], second.text[position[1]...])
+            if rests.0.isEmpty, rests.1.isEmpty { return true }
+            if rests.0.first == rests.1.first { positions.append(position.map { $0 + 1 }) }
+            if rests.0.starts(with: names.0), rests.1.starts(with: names.1) {
+                positions.append([position[0] + names.0.count, position[1] + names.1.count])
+            }
+        }
+        return false
     }
 
     private static func noTarget(_ key: Key, _ list: JobRevisionList) -> CommandFailure {

@@ -229,7 +229,7 @@ struct ShowCommand: ParsableCommand {
         if let delay = document.nextTickSeconds,
             ![.nextTick, .noMatchingHost].contains(document.waitCause)
         {
-            text += "; next tick in \(Formatting.duration(delay))"
+            text += delay > 0 ? "; next tick in \(Formatting.duration(delay))" : "; a tick is due"
         }
         return text
     }

@@ -152,6 +152,9 @@ struct WhyCommand: ParsableCommand {
             Output.line(tick.explanation(formatter))
         }
         switch tick.outcome {
+        // A later tick cannot start, for example because a dependency has failed.
+        case .ran where self.at == nil && document.hasFailed:
+            throw ExitCode(ExitStatusCode.negative.rawValue)
         case .ran, .running, .pending, .queued, .undecided: return
         case .failed, .failedToStart, .skipped, .missed, .lost, .held, .rescheduled:
             throw ExitCode(ExitStatusCode.negative.rawValue)

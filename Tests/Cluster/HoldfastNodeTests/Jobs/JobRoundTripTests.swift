@@ -34,9 +34,13 @@ struct JobRoundTripTests {
         var generator = JobGenerator(seed: seed)
         var jobs: Jobs = []
         for number in 0..<10 * Self.jobsPerSeed where jobs.count < Self.jobsPerSeed {
-            let spec = generator.job()
-            let padding = number % 2 == 0 || spec.queue != nil ? 1 : Limits.keyBytes - 3
-            let key = key(String(repeating: "k", count: padding) + "\(100 + number)")
+            var spec = generator.job()
+            let padding = number % 2 == 0 || spec.queue != nil ? 1 : Limits.keyBytes - 4
+            // Only the instances of a service can be spread.
+            let isSpread = number % 3 == 0 && spec.queue == nil && spec.schedule == nil
+            if isSpread { spec.placement.spread = number % 2 == 0 ? .host : .zone }
+            let key = key(
+                String(repeating: "k", count: padding) + (isSpread ? "@" : "k") + "\(100 + number)")
             let checked = try? JobsFile.parse(text: JobsFile.serialize([(key, spec)]), file: "f")
             let json = try JSON.encode(JobDocument(spec))
             let applied = try? JSON.decode(JobDocument.self, from: json).spec(of: key)

@@ -100,7 +100,7 @@ extension EndToEndTests {
                     "holdfast apply jobs.yaml --min-healthy-time", cluster.scratch.path
                 )
                 for seconds in [901, 902] {
-                    try release("exec sleep \(seconds)")
+                    try release("exec sleep \(seconds).%i")
                     try cluster.expectCommand("\(apply) 1s")
                 }
                 // The first instance fails as soon as the second one has started.
@@ -112,7 +112,7 @@ extension EndToEndTests {
                 try cluster.expectCommand("holdfast get x@3", prints: "sleep 902")
                 try cluster.expectCommand("holdfast undo x@1 --to 2 && holdfast undo x@2 --to 2")
 
-                try release("exec sleep 904")
+                try release("exec sleep 904.%i")
                 try cluster.expectCommand(
                     """
                     \(apply) 1h & until holdfast get x@1 | grep -q 904; do sleep 0.1; done

@@ -184,7 +184,7 @@ extension EndToEndTests {
                     + "once: {shell: exit 1, restart: never}, fine: {shell: sleep 1000}"
                 try cluster.expectCommand(
                     apply(broken, "--auto-revert --min-healthy-time 3s"), status: 1,
-                    prints: "3 jobs failed, and 2 were reverted", "once was not reverted")
+                    prints: "3 jobs failed, and 3 changes were reverted", "once was not reverted")
                 try cluster.expectCommand("holdfast get web once", prints: "sleep 1001")
                 try cluster.expectCommand("holdfast get fine", status: 4)
                 try cluster.expectCommand("holdfast get new", status: 4)
