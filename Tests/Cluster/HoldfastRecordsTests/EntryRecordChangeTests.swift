@@ -202,4 +202,29 @@ struct EntryRecordChangeTests {
     func invalidBucketNames(text: String) {
         #expect(throws: InvalidName.self) { try BucketName(text) }
     }
+
+    @Test("C5: A value that its holder updates ends with the holding, and cannot be brought back")
+    func holderUpdatesValue() throws {
+        let holding = EntryBoundKeyHolding(key: try Key("leader"), token: 7)
+        func write(_ change: EntryRecordChange, over record: EntryRecord?) throws -> EntryRecord {
+            var written: EntryRecord?
+            let ended: Set = change.request == nil ? [holding] : []
+            let counter = (record?.token ?? 0) + 1
+            if case .write(let next, nil) = self.apply(
+                change, record, counter: counter, over: ended)
+            {
+                written = next
+            }
+            return try #require(written)
+        }
+        let first = try write(
+            self.put("a", fence: 7, EntryLifetimeBindings(key: holding)), over: nil)
+        let update = self.put("b", .any, fence: 7)
+        let second = try write(update, over: first)
+        #expect(second.bindings.key == holding)
+        #expect(try write(self.put("c", .any, fence: 8), over: second).bindings.isEmpty)
+        #expect(self.apply(update, second, over: [holding]) == .keep(.bindingEnded))
+        let expired = try write(.expire(token: second.token, .key, at: Self.time), over: second)
+        #expect(self.apply(update, expired) == .keep(.staleFence))
+    }
 }

@@ -60,14 +60,17 @@ package enum EntryRecordChange: Hashable, Sendable {
             if let refusal = put.condition.refusal(of: next, presentedFence) {
                 return Self.refuse(refusal, presentedFence, &next)
             }
-            if put.bindings.sessions.contains(where: isClosed)
-                || put.bindings.key.map(hasEnded) ?? false
-            {
+            var bindings = put.bindings
+            // C5: a holder that updates its value does not make the value outlive the holding.
+            if let fence = put.fence, bindings.key == nil, next.bindings.key?.token == fence {
+                bindings.key = next.bindings.key
+            }
+            if bindings.sessions.contains(where: isClosed) || bindings.key.map(hasEnded) ?? false {
                 return .keep(.bindingEnded)
             }
             guard counter > next.token else { return .needsCounter(above: next.token) }
             next.update(
-                to: put.value, put.bindings, token: counter, by: request, at: put.at,
+                to: put.value, bindings, token: counter, by: request, at: put.at,
                 deletionCause: nil, proposer: proposer)
             next.fence = max(put.resetsFence ? 0 : next.fence, put.fence ?? 0)
             return .write(next, nil)
@@ -89,6 +92,10 @@ package enum EntryRecordChange: Hashable, Sendable {
                 return .keep(.bindingNotEnded)
             }
             guard counter > next.token else { return .needsCounter(above: next.token) }
+            // Nor can the holder bring the value back afterward.
+            if cause == .key, next.bindings.key?.token == next.fence, next.fence < .max {
+                next.fence += 1
+            }
             next.update(
                 to: nil, EntryLifetimeBindings(), token: counter, by: Self.internalNonce, at: time,
                 deletionCause: cause)
