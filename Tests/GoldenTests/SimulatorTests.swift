@@ -47,6 +47,7 @@ struct SimulatorTests {
         case .outages: ([1], [\.storeOutages, \.promisedRenewals, \.takeovers])
         case .distance: ([1, 3], [\.sharedWrites, \.largeWrites])
         case .clocks: ([1, 2], [\.wallClockSteps, \.agentCrashes])
+        case .servers: ([1], [\.lockGrants])
         case .drains: ([1, 3], [\.powerCuts, \.launches, \.taskRuns])
         case .undying: ([23], [\.slowKills])
         }

@@ -114,7 +114,7 @@ def script_phases():
         "limits": [script("compute", "Tests/Scripts/check-limits", ["Tests/Scripts/check-limits-guest", "units"])],
         "manual": [script("pool", f"Tests/Scripts/check-manual {deb}", [*MACHINES, "README.md"], weight=3)],
         "interfaces": [
-            script("pool", f"Tests/Scripts/check-clients {programs}", ["Tests/Support/Conformance"]),
+            script("pool", f"Tests/Scripts/check-clients {programs}", ["Tests/Support/Conformance", "units/wheel"]),
             script("quiet", f"Tests/Scripts/check-client-costs {programs}", ["Tests/Support/Conformance"]),
             script("pool", f"Tests/Scripts/check-dashboard {programs}",
                    ["Tests/Scripts/check-dashboard-browser", "examples"]),
@@ -151,7 +151,8 @@ def debian_packages(phase):
     return {
         "components": tests,
         "end-to-end": tests + "postgresql-15 redis-server celery python3-redis nginx-light iputils-arping podman crun "
-                              "slirp4netns uidmap catatonit busybox-static golang-go openssh-server",
+                              "slirp4netns uidmap catatonit busybox-static golang-go openssh-server gunicorn python3-flask "
+                              "python3-fastapi python3-uvicorn",
         "chaos": tests,
         "etcd": tests + "etcd-server etcd-client",
         "postgresql": tests + "postgresql-15 pgbouncer",
@@ -160,7 +161,7 @@ def debian_packages(phase):
         "release": machines + "ansible-core ansible-lint apt-utils curl gnupg openssh-client openssh-server "
                               "python3-apt python3-venv sudo",
         "limits": "binutils busybox-static cpio qemu-system-x86 systemd",
-        "interfaces": "chromium curl python3-venv golang-go mypy",
+        "interfaces": "chromium curl python3-venv python3-pytest golang-go mypy",
     }.get(phase, "").split()
 
 

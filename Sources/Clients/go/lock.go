@@ -7,29 +7,29 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
 )
 
 const (
-	// restartTimeout is how long to repeat a request while the agent restarts.
+	// restartTimeout is how long a waiter repeats its request while the agent restarts.
 	restartTimeout = time.Minute
-	// adoptionTimeout is how long a new agent may report a lock as unknown before it has heard
-	// from the guard.
-	adoptionTimeout = 8 * time.Second
-	// releaseTimeout is how long to wait for the commit of a release, which the agent completes in
-	// any case.
-	releaseTimeout   = 3 * time.Second
+	// releaseTimeout is how long a caller waits for the commit of a release, which then continues
+	// in the background.
+	releaseTimeout = 3 * time.Second
+	// catchUpTime is how long it may take to read the updates that arrived while this process was
+	// paused.
+	catchUpTime      = 50 * time.Millisecond
 	maxEarlierNonces = 64
 )
 
 // A Lock is a cluster-wide lock that this process holds. It survives a restart of the agent.
 //
-// If the host loses the quorum, the lock's context is canceled. Unless Unlock is then called before
-// the host's lease expires, this process is killed, with the processes that it has started under
-// the lock. The lock passes on only after that. If the agent itself is down or hangs for that long,
-// the process is killed without warning.
+// Its context is canceled shortly before the lock ends: if the host loses the quorum or shuts down,
+// if the agent stops responding, or if an operator breaks the lock. Unless Unlock is called by then,
+// this process is killed, with the processes that it has started under the lock. See NotifyOnLost.
 type Lock struct {
 	client   *Client
 	name, id string
@@ -38,16 +38,32 @@ type Lock struct {
 	cancel   context.CancelFunc
 	// disconnect closes the connection, which releases the lock.
 	disconnect context.CancelFunc
-	// ended is closed when no more updates follow.
-	ended       chan struct{}
-	loss        atomic.Pointer[requestError]
-	isReleasing atomic.Bool
-	unlock      sync.Once
+	// deadline is when the work must stop, unless the agent reports a renewal.
+	deadline atomic.Pointer[time.Time]
+	// decision sets loss, unless the work has ended first.
+	decision sync.Once
+	loss     error
+	unlock   sync.Once
+}
+
+// A LockOption changes a request for a lock.
+type LockOption func(fields)
+
+// WithPermits makes the lock a semaphore. All its holders must name the same number.
+func WithPermits(permits int) LockOption {
+	return func(body fields) { body["permits"] = permits }
+}
+
+// NotifyOnLost means that no process is ever killed for the lock. Only its context and its token
+// then protect the work.
+func NotifyOnLost() LockOption {
+	return func(body fields) { body["on_lost"] = "notify" }
 }
 
 type lockUpdate struct {
 	State, ID string
 	Token     uint64
+	ValidFor  *float64 `json:"valid_for"`
 	Error     *errorDocument
 }
 
@@ -62,13 +78,13 @@ type lockStream struct {
 //
 // ctx limits only the wait. If its deadline passes, the error is both ErrBusy and
 // context.DeadlineExceeded. After any error, the lock is not held.
-func (c *Client) Lock(ctx context.Context, name string) (*Lock, error) {
-	return c.acquire(ctx, name, fields{})
+func (c *Client) Lock(ctx context.Context, name string, options ...LockOption) (*Lock, error) {
+	return c.acquire(ctx, name, fields{}, options)
 }
 
 // TryLock is like Lock, but fails with ErrBusy instead of waiting for another holder.
-func (c *Client) TryLock(ctx context.Context, name string) (*Lock, error) {
-	return c.acquire(ctx, name, fields{"timeout": 0})
+func (c *Client) TryLock(ctx context.Context, name string, options ...LockOption) (*Lock, error) {
+	return c.acquire(ctx, name, fields{"timeout": 0}, options)
 }
 
 // Token returns the fencing token, which increases with every grant.
@@ -77,22 +93,42 @@ func (l *Lock) Token() uint64 { return l.token }
 // Context returns a context that is canceled when the lock is lost or released.
 func (l *Lock) Context() context.Context { return l.ctx }
 
-// Unlock releases the lock. It fails only with ErrLockLost, and can be called again.
-func (l *Lock) Unlock() error {
+// Unlock releases the lock. It fails with ErrLockLost if the lock was lost before the call, and with
+// no other error. It can be called again.
+func (l *Lock) Unlock() error { return l.unlockAfter(func() {}) }
+
+// unlockAfter ends the work, calls cleanUp if the lock was not lost, and releases the lock.
+func (l *Lock) unlockAfter(cleanUp func()) error {
 	l.unlock.Do(func() {
-		l.isReleasing.Store(true)
-		l.cancel()
-		l.release(l.id, l.ended)
+		l.checkDeadline()
+		l.decide(nil)
+		query := url.Values{"id": {l.id}, "lost": {"1"}}
+		if l.loss == nil {
+			query.Del("lost")
+			cleanUp()
+		}
+		wasHeld := make(chan bool, 1)
+		go func() { wasHeld <- l.release(query) }()
+		limit := time.NewTimer(releaseTimeout)
+		defer limit.Stop()
+		select {
+		case isConfirmed := <-wasHeld:
+			if !isConfirmed && l.loss == nil {
+				l.loss = l.lossError("it had already ended")
+			}
+		case <-limit.C:
+		}
 		l.disconnect()
 	})
-	if loss := l.loss.Load(); loss != nil {
-		return loss
-	}
-	return nil
+	return l.loss
 }
 
-func (c *Client) acquire(ctx context.Context, name string, body fields) (*Lock, error) {
-	l := &Lock{client: c, name: name, ended: make(chan struct{})}
+func (c *Client) acquire(ctx context.Context, name string, body fields, options []LockOption) (*Lock, error) {
+	l := &Lock{client: c, name: name}
+	body["pid"], body["renewals"] = os.Getpid(), true
+	for _, apply := range options {
+		apply(body)
+	}
 	// The connection must outlive ctx, but ends with it until the lock is granted.
 	connection, disconnect := context.WithCancel(context.Background())
 	decided, watched := make(chan struct{}), make(chan struct{})
@@ -110,13 +146,17 @@ func (c *Client) acquire(ctx context.Context, name string, body fields) (*Lock, 
 	if err == nil && connection.Err() == nil {
 		l.ctx, l.cancel = context.WithCancel(context.Background())
 		l.disconnect = disconnect
-		go l.follow(connection, stream)
+		delete(body, "nonce")
+		delete(body, "earlier")
+		body["id"] = l.id
+		go l.follow(connection, stream, body)
+		go l.watchDeadline()
 		return l, nil
 	}
 	disconnect()
 	// An agent may have granted one of these requests just before it exited.
 	for _, nonce := range unanswered {
-		go l.release(nonce, nil)
+		go l.release(url.Values{"id": {nonce}})
 	}
 	if ctx.Err() == context.DeadlineExceeded && (err == nil || errors.Is(err, context.Canceled)) {
 		return nil, &requestError{ErrBusy, ctx.Err(), fmt.Sprintf("cannot lock '%s': the deadline has passed", name)}
@@ -140,6 +180,7 @@ func (l *Lock) requestUntilGranted(ctx context.Context, body fields) (*lockStrea
 				err, lastContact = l.client.interruption("POST", err), time.Now()
 			} else if unanswered = nil; update.State == "held" {
 				l.id, l.token = update.ID, update.Token
+				l.renew(update)
 				return stream, []string{update.ID}, nil
 			} else if update.Error != nil {
 				err = update.Error.err(0)
@@ -174,63 +215,84 @@ func (l *Lock) open(ctx context.Context, body fields) (*lockStream, error) {
 }
 
 // follow reads the updates of a held lock until it ends.
-func (l *Lock) follow(ctx context.Context, stream *lockStream) {
-	defer close(l.ended)
+func (l *Lock) follow(ctx context.Context, stream *lockStream, resumption fields) {
 	for stream != nil {
 		var update lockUpdate
 		if stream.Decode(&update) != nil {
 			stream.Close()
-			stream = l.resume(ctx)
+			stream = l.resume(ctx, resumption)
 			continue
 		}
+		l.renew(update)
 		if update.Error != nil {
-			l.lose(update.Error.err(0).Error())
+			l.decide(&requestError{ErrLockLost, nil, update.Error.err(0).Error()})
 		}
 		if update.State == "released" || update.State == "lost" || update.State == "refused" {
 			stream.Close()
 			break
 		}
 	}
-	if !l.isReleasing.Load() {
-		l.lose(fmt.Sprintf("the agent no longer has a record of the lock '%s'", l.name))
+	l.decide(l.lossError("the agent no longer has a record of it"))
+}
+
+func (l *Lock) renew(update lockUpdate) {
+	if update.ValidFor != nil {
+		deadline := time.Now().Add(time.Duration(*update.ValidFor * float64(time.Second)))
+		l.deadline.Store(&deadline)
 	}
 }
 
-func (l *Lock) lose(text string) {
-	l.loss.CompareAndSwap(nil, &requestError{ErrLockLost, nil, text})
-	l.cancel()
+func (l *Lock) isOverdue() bool {
+	deadline := l.deadline.Load()
+	return deadline != nil && time.Now().After(*deadline)
+}
+
+func (l *Lock) checkDeadline() {
+	if l.isOverdue() {
+		if time.Sleep(catchUpTime); l.isOverdue() {
+			l.decide(l.lossError("the agent has stopped responding"))
+		}
+	}
+}
+
+func (l *Lock) watchDeadline() {
+	for pause(l.ctx) {
+		l.checkDeadline()
+	}
+}
+
+// decide records the loss of the lock, or with nil the end of the work, whichever comes first.
+func (l *Lock) decide(loss error) {
+	l.decision.Do(func() {
+		l.loss = loss
+		l.cancel()
+	})
+}
+
+func (l *Lock) lossError(reason string) error {
+	return &requestError{ErrLockLost, nil, fmt.Sprintf("the lock '%s' was lost: %s", l.name, reason)}
 }
 
 // resume connects to a restarted agent. It returns nil if the lock is no longer held.
-func (l *Lock) resume(ctx context.Context) *lockStream {
-	var unknownSince time.Time
-	for pause(ctx) && (unknownSince.IsZero() || time.Since(unknownSince) < adoptionTimeout) {
-		stream, err := l.open(ctx, fields{"id": l.id})
-		if err == nil {
+func (l *Lock) resume(ctx context.Context, body fields) *lockStream {
+	for pause(ctx) {
+		if stream, err := l.open(ctx, body); err == nil || errors.Is(err, ErrNotFound) {
 			return stream
-		}
-		if errors.Is(err, ErrNotFound) && unknownSince.IsZero() {
-			unknownSince = time.Now()
 		}
 	}
 	return nil
 }
 
-// release releases a grant, and repeats that while the agent restarts. If ended is not nil, the
-// grant is known to exist until that channel is closed.
-func (l *Lock) release(id string, ended <-chan struct{}) {
-	for start := time.Now(); time.Since(start) < restartTimeout; {
-		ctx, cancel := context.WithTimeout(context.Background(), releaseTimeout)
-		err := l.client.call(ctx, "DELETE", target(url.Values{"id": {id}}, "locks", l.name), nil, new(lockUpdate))
-		cancel()
-		isStarting := ended != nil && errors.Is(err, ErrNotFound)
-		if !isTransient(err) && !isStarting || ended != nil && errors.Is(err, context.DeadlineExceeded) {
-			return
+// release repeats a release until an agent has answered it, because a lock can outlast any outage.
+// It returns false if the lock had already ended at the first attempt.
+func (l *Lock) release(query url.Values) bool {
+	for delay := retryDelay; ; time.Sleep(delay) {
+		err := l.client.call(context.Background(), "DELETE", target(query, "locks", l.name), nil, new(lockUpdate))
+		if !isTransient(err) {
+			return delay > retryDelay || !errors.Is(err, ErrNotFound)
 		}
-		select {
-		case <-ended:
-			return
-		case <-time.After(retryDelay):
+		if delay < 30*time.Second {
+			delay += delay / 5
 		}
 	}
 }

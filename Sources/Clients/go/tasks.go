@@ -2,6 +2,7 @@ package holdfast
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/url"
@@ -24,6 +25,39 @@ type Task struct {
 	// State is "pending", "running", "done", "failed", "held" or "deleted".
 	State    string
 	Attempts int
+	// ExitStatus is that of the last attempt that has ended, or 128 plus its signal. It is -1 if
+	// the task has neither.
+	ExitStatus int
+}
+
+// A taskDocument decodes a task as the API describes it.
+type taskDocument struct{ task *Task }
+
+func (d taskDocument) UnmarshalJSON(data []byte) error {
+	var document struct {
+		Task
+		Runs []struct {
+			Token        uint64
+			Code, Signal *int
+		}
+	}
+	if err := json.Unmarshal(data, &document); err != nil {
+		return err
+	}
+	*d.task = document.Task
+	d.task.ExitStatus = -1
+	var last uint64
+	for _, run := range document.Runs {
+		if run.Token < last {
+			continue
+		}
+		if last, d.task.ExitStatus = run.Token, -1; run.Signal != nil {
+			d.task.ExitStatus = 128 + *run.Signal
+		} else if run.Code != nil {
+			d.task.ExitStatus = *run.Code
+		}
+	}
+	return nil
 }
 
 // Enqueue adds a task, or returns the one that already has its key. It fails with ErrConflict if
@@ -41,7 +75,7 @@ func (c *Client) Enqueue(ctx context.Context, queue string, request TaskRequest)
 	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
 	for mayExist := false; ; {
-		err = c.call(ctx, "POST", target(nil, "queues", queue, "tasks"), body, &task)
+		err = c.call(ctx, "POST", target(nil, "queues", queue, "tasks"), body, &taskDocument{&task})
 		if mayExist = mayExist || errors.Is(err, ErrOutcomeUnknown); err == nil || !mayExist {
 			return task, err
 		}
@@ -55,14 +89,14 @@ func (c *Client) Enqueue(ctx context.Context, queue string, request TaskRequest)
 // last known state and the context's error. It fails with ErrNotFound if the task was deleted, or
 // is older than the queue's retention.
 func (c *Client) Wait(ctx context.Context, queue, id string) (task Task, err error) {
-	err = c.call(ctx, "GET", target(nil, "queues", queue, "tasks", id), nil, &task)
+	err = c.call(ctx, "GET", target(nil, "queues", queue, "tasks", id), nil, &taskDocument{&task})
 	// The agent holds this request for less than the response timeout.
 	longPoll := target(url.Values{"wait": {"10"}}, "queues", queue, "tasks", id)
 	for isRetry := false; (err == nil || isTransient(err)) && (task.State == "pending" || task.State == "running"); isRetry = true {
 		if isRetry && !pause(ctx) {
 			return task, ctx.Err()
 		}
-		err = c.call(ctx, "GET", longPoll, nil, &task)
+		err = c.call(ctx, "GET", longPoll, nil, &taskDocument{&task})
 	}
 	return task, err
 }

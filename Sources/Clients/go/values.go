@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"os"
 	"time"
 )
 
@@ -35,6 +36,21 @@ func IfToken(token uint64) PutOption {
 // WithTTL makes the value expire.
 func WithTTL(ttl time.Duration) PutOption {
 	return func(body fields) { body["until"] = ttl.Seconds() }
+}
+
+// WhileAlive makes the value end with this process.
+func WhileAlive() PutOption { return bind("pid", os.Getpid()) }
+
+// WhileHeld makes the value end with the current holder of a lock, or the current run of a job.
+func WhileHeld(name string) PutOption { return bind("key", name) }
+
+func bind(kind string, value any) PutOption {
+	return func(body fields) {
+		if body["while"] == nil {
+			body["while"] = fields{}
+		}
+		body["while"].(fields)[kind] = value
+	}
 }
 
 // WithFence makes a write fail with ErrConflict if an earlier write had a higher fencing token.
@@ -85,44 +101,109 @@ func (c *Client) write(ctx context.Context, method, bucket, key string, query ur
 	return Entry{}, fmt.Errorf("%w: cannot change '%s/%s': %s", kind, bucket, key, outcome.Refusal)
 }
 
-// Watch calls handle with the current value of each key that has prefix, and then with every
-// change. The entry is nil if the key was deleted or has expired.
+// List returns the sorted keys that have prefix. This host may not know the latest writes.
+func (c *Client) List(ctx context.Context, bucket, prefix string) (keys []string, err error) {
+	for query := withPrefix(prefix); ; {
+		var page struct {
+			Entries []struct{ Key string }
+			Next    string
+		}
+		if err := c.call(ctx, "GET", target(query, "kv", bucket), nil, &page); err != nil && !errors.Is(err, ErrNotFound) {
+			return nil, err
+		}
+		for _, entry := range page.Entries {
+			keys = append(keys, entry.Key)
+		}
+		if page.Next == "" {
+			return keys, nil
+		}
+		query.Set("after", page.Next)
+	}
+}
+
+func withPrefix(prefix string) url.Values {
+	if prefix == "" {
+		return url.Values{}
+	}
+	return url.Values{"prefix": {prefix}}
+}
+
+// NextNumber allocates the lowest unused number of a sequence. An agreed sequence needs a quorum. In
+// any other, both sides of a partition can allocate the same number. It fails with ErrConflict if
+// the sequence is of the other kind or exhausted.
+func (c *Client) NextNumber(ctx context.Context, sequence string, agreed bool) (uint64, error) {
+	query := url.Values{}
+	if agreed {
+		query.Set("agreed", "1")
+	}
+	var result struct{ Ranges [1]struct{ First uint64 } }
+	err := c.call(ctx, "POST", target(query, "sequences", sequence, "next"), nil, &result)
+	return result.Ranges[0].First, err
+}
+
+// silenceTimeout is how long an agent that does not hang can be silent. It repeats the state of a
+// watch every second.
+const silenceTimeout = 5 * time.Second
+
+// A WatchOption changes a watch.
+type WatchOption func(*watcher)
+
+// OnState makes a watch call handle with true when the values so far are the current ones, which
+// first marks the end of the initial values. It passes false when the host is cut off or its agent
+// is down.
+func OnState(handle func(isCurrent bool)) WatchOption {
+	return func(w *watcher) { w.handleState = handle }
+}
+
+// Watch calls handle with the current value of each key that has prefix, and then with the changes.
+// The entry is nil if the key was deleted or has expired.
 //
-// Once it has started, the watch resumes after any interruption. It may then omit values that were
-// overwritten in the meantime, but always arrives at the current state. It returns when ctx ends or
-// the request is refused, and always with an error.
-func (c *Client) Watch(ctx context.Context, bucket, prefix string, handle func(key string, entry *Entry)) error {
-	// An index that no agent has issued makes the stream start with the current values.
-	w := watcher{client: c, bucket: bucket, prefix: prefix, index: "start:0", handle: handle}
+// Once it has started, the watch resumes after any interruption. It can omit a value that was soon
+// overwritten, but always arrives at the current state. It returns when ctx ends or the request is
+// refused, and always with an error.
+func (c *Client) Watch(ctx context.Context, bucket, prefix string, handle func(key string, entry *Entry), options ...WatchOption) error {
+	w := watcher{client: c, bucket: bucket, query: withPrefix(prefix), handle: handle, handleState: func(bool) {}}
+	w.query.Set("watch", "1")
+	w.query.Set("state", "1")
+	for _, apply := range options {
+		apply(&w)
+	}
 	for {
 		err := w.follow(ctx)
-		if ctx.Err() == nil && (w.tokens == nil || !isTransient(err)) {
+		if ctx.Err() != nil {
+			return ctx.Err()
+		} else if w.tokens == nil || !isTransient(err) {
 			return err
 		}
-		if !pause(ctx) {
-			return ctx.Err()
-		}
+		w.setState("stale")
+		pause(ctx)
 	}
 }
 
 type watcher struct {
-	client                *Client
-	bucket, prefix, index string
-	handle                func(string, *Entry)
+	client        *Client
+	bucket, state string
+	query         url.Values
+	handle        func(string, *Entry)
+	handleState   func(bool)
 	// tokens has the token of each known key. It is nil until the watch has started.
 	tokens map[string]uint64
+	// missing has the keys that were not listed since the last gap, in which they may have been deleted.
+	missing map[string]bool
 }
 
-func (w *watcher) target(query url.Values) string {
-	if w.prefix != "" {
-		query.Set("prefix", w.prefix)
-	}
-	return target(query, "kv", w.bucket)
+type watchEvent struct {
+	Entry
+	Index, Kind, Key string
 }
 
 // follow handles the events of one connection.
 func (w *watcher) follow(ctx context.Context) error {
-	response, err := w.client.open(ctx, "GET", w.target(url.Values{"watch": {"1"}, "since": {w.index}}), nil)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	silence := time.AfterFunc(responseTimeout, cancel)
+	defer silence.Stop()
+	response, err := w.client.open(ctx, "GET", target(w.query, "kv", w.bucket), nil)
 	if err != nil {
 		return err
 	}
@@ -131,52 +212,56 @@ func (w *watcher) follow(ctx context.Context) error {
 		w.tokens = map[string]uint64{}
 	}
 	for lines := bufio.NewReader(response.Body); ; {
+		silence.Reset(silenceTimeout)
 		line, err := lines.ReadBytes('\n')
-		if err != nil {
+		if silence.Stop(); err != nil {
 			return w.client.interruption("GET", err)
 		}
-		var event struct {
-			Entry
-			Index, Kind, Key string
-		}
-		if !bytes.HasPrefix(line, []byte("data:")) || json.Unmarshal(line[len("data:"):], &event) != nil {
-			continue
-		}
-		token, isKnown := w.tokens[event.Key]
-		switch {
-		case event.Kind == "skipped" && event.Key == "" && len(w.tokens) > 0:
-			if err := w.reportMissedDeletions(ctx); err != nil {
-				return err
-			}
-		case (event.Kind == "deleted" || event.Kind == "ended") && isKnown:
-			delete(w.tokens, event.Key)
-			w.handle(event.Key, nil)
-		case (event.Kind == "put" || event.Kind == "present") && token != event.Token:
-			w.tokens[event.Key] = event.Token
-			w.handle(event.Key, &event.Entry)
-		}
-		if event.Index != "" {
-			w.index = event.Index
+		var event watchEvent
+		if bytes.HasPrefix(line, []byte("data:")) && json.Unmarshal(line[len("data:"):], &event) == nil {
+			w.apply(event)
 		}
 	}
 }
 
-// reportMissedDeletions handles a gap. The current values follow it, but no deletions.
-func (w *watcher) reportMissedDeletions(ctx context.Context) error {
-	var list struct{ Entries []struct{ Key string } }
-	err := w.client.call(ctx, "GET", w.target(url.Values{}), nil, &list)
-	if err != nil && !errors.Is(err, ErrNotFound) {
-		return err
-	}
-	exists := map[string]bool{}
-	for _, entry := range list.Entries {
-		exists[entry.Key] = true
-	}
-	for key := range w.tokens {
-		if !exists[key] {
-			delete(w.tokens, key)
-			w.handle(key, nil)
+func (w *watcher) apply(event watchEvent) {
+	switch event.Kind {
+	case "skipped":
+		w.missing = map[string]bool{}
+		for key := range w.tokens {
+			w.missing[key] = true
+		}
+	case "current":
+		for key := range w.missing {
+			w.remove(key)
+		}
+		fallthrough
+	case "stale":
+		w.setState(event.Kind)
+	case "deleted", "ended":
+		w.remove(event.Key)
+	case "put", "present":
+		if delete(w.missing, event.Key); w.tokens[event.Key] != event.Token {
+			w.tokens[event.Key] = event.Token
+			w.handle(event.Key, &event.Entry)
 		}
 	}
-	return nil
+	if event.Index != "" {
+		w.query.Set("since", event.Index)
+	}
+}
+
+func (w *watcher) remove(key string) {
+	delete(w.missing, key)
+	if _, isKnown := w.tokens[key]; isKnown {
+		delete(w.tokens, key)
+		w.handle(key, nil)
+	}
+}
+
+func (w *watcher) setState(state string) {
+	if w.state != state {
+		w.state = state
+		w.handleState(state == "current")
+	}
 }

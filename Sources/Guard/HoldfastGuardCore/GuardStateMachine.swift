@@ -166,7 +166,8 @@ package struct GuardStateMachine: Hashable, Sendable {
         case .escaped(let slot): self.handleEscaped(slot, at: now)
         case .halted(let slot): self.handleHalted(slot, at: now)
         case .enforced:
-            self.completeTransitions(at: now) + self.extendKernelTimer()
+            self.endDueWarnings(at: now) + self.completeTransitions(at: now)
+                + self.extendKernelTimer()
                 + self.endDueTrialFreezes(at: now)
         case .clockDisrupted: self.handleClockDisruption(at: now)
         case .vmCloned: self.handleVMCloned(at: now)

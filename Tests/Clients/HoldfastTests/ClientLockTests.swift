@@ -36,8 +36,8 @@ struct ClientLockTests {
             #expect(
                 request
                     == AcquireLockRequest(
-                        pid: getpid(), scope: .connection, permits: 1,
-                        nonce: request.nonce))
+                        pid: getpid(), scope: .connection, onLost: .kill, permits: 1,
+                        nonce: request.nonce, renewals: true, resignsOnDrain: false))
             #expect(Identifier128(request.nonce ?? "") != nil)
             let next = try await holdfast.withLock("a/b ä") { $0 }
             #expect(next > token)

@@ -145,6 +145,58 @@ struct GuardAttachmentTests {
         #expect(simulated.children[0]?.isKilled == true)
     }
 
+    @Test(
+        "G28: A broken holder is warned, and survives only if it releases in time",
+        arguments: [false, true])
+    func eviction(releases: Bool) throws {
+        var simulated = Self.guardWithHolder(.processOnly)
+        for _ in 0..<2 { simulated.request(.attachment(.evict(Self.nonce))) }
+        #expect(simulated.popReports() == [.attachment(.warned(Self.nonce, .requested))])
+        #expect(try GuardStateMachine(decoding: simulated.machine.encoded()) == simulated.machine)
+        simulated.advance(by: .milliseconds(900))
+        #expect(simulated.children[0]?.isKilled == false)
+        if releases { simulated.request(.attachment(.detach(Self.nonce, kills: false))) }
+        simulated.advance(by: .milliseconds(200))
+        #expect(simulated.children[0]?.isKilled == !releases)
+        #expect(simulated.machine.isKillingChildren(0) == releases)
+    }
+
+    @Test("G28: A shutdown warns a holder before it sends the stop signal")
+    func shutdownWarns() {
+        var simulated = Self.guardWithHolder(.processOnly)
+        simulated.receive(.terminated)
+        #expect(simulated.popReports().contains(.attachment(.warned(Self.nonce, .guardShutdown))))
+        #expect(simulated.children[0]?.signalCount == 0)
+        simulated.advance(by: .milliseconds(1100))
+        #expect(simulated.children[0]?.signalCount == 1)
+    }
+
+    @Test("G29: An uncontained holder is never stopped, and delays no fence")
+    func uncontainedHolderSurvivesDeadline() {
+        var simulated = Self.guardWithHolder(.uncontained)
+        simulated.advance(by: .seconds(60))
+        #expect(simulated.popReports() == [.fenced(epoch: 7)] && simulated.killTimerDeadline == nil)
+        #expect(simulated.children[0]?.isKilled == false && simulated.children[0]?.signalCount == 0)
+        simulated.request(.retire(epoch: 7))
+        #expect(
+            simulated.popReports() == [
+                .attachment(.detached(Self.nonce, .fenced)), .retired(epoch: 7),
+            ])
+    }
+
+    @Test(
+        "G28, G29: An uncontained holder loses its lock only after the warning",
+        arguments: [false, true])
+    func uncontainedHolderIsWarned(isShutdown: Bool) {
+        var simulated = Self.guardWithHolder(.uncontained)
+        let reason: ProcessDetachReason = isShutdown ? .guardShutdown : .requested
+        simulated.receive(isShutdown ? .terminated : .request(.attachment(.evict(Self.nonce))))
+        #expect(simulated.popReports().last == .attachment(.warned(Self.nonce, reason)))
+        simulated.advance(by: .milliseconds(1100))
+        #expect(simulated.popReports().first == .attachment(.detached(Self.nonce, reason)))
+        #expect(simulated.hasExited == isShutdown && simulated.killTimerDeadline == nil)
+    }
+
     @Test("C8: A release does not shorten the wait for a killed holder")
     func releaseAfterKill() {
         var simulated = Self.guardWithHolder(.processOnly)

@@ -60,7 +60,7 @@ enum GuardSamples {
         .attachment(.attach(attachSpec())),
         .attachment(.attach(attachSpec(hold: .processOnly, onDeadline: .kill))),
         .attachment(.grant(nonce, epoch: 7, .max)),
-        .attachment(.detach(nonce, kills: true)),
+        .attachment(.detach(nonce, kills: true)), .attachment(.evict(nonce)),
         .attachment(.detach(nonce, kills: false)),
     ]
 
@@ -112,7 +112,8 @@ enum GuardSamples {
                 LiveProcessAttachment(
                     attachment: nonce, key: "ü", token: 9, processID: .max, mode: .processOnly,
                     containment: .cgroup))),
-        .attachment(.endOfList), .attachment(.attached(nonce, .cgroup)),
+        .attachment(.endOfList), .attachment(.warned(nonce, .requested)),
+        .attachment(.attached(nonce, .cgroup)),
         .attachment(.inside(nonce, 3)), .stopping(name),
         .attachment(.refused(nonce, .notPermitted)), .attachment(.granted(nonce, .group)),
         .attachment(.denied(nonce, .fenced)), .attachment(.detached(nonce, .unknown)),

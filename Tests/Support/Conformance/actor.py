@@ -16,20 +16,23 @@ def say(*words: object) -> None:
     print(*words, flush=True)
 
 
-def work(lock: holdfast.Lock, stop_file: str) -> None:
+def work(lock: holdfast.Lock, stop_file: str, is_deaf: bool = False) -> None:
     say("held", lock.token)
     while not os.path.exists(stop_file):
         if lock.lost.wait(0.02):
-            return say("lost")
+            say("lost")
+            return time.sleep(300 if is_deaf else 0)
 
 
 def count(name: str, trace: str) -> None:
+    shared = client.lock(name)
+
     def contend() -> None:
         for _ in range(10):
-            with client.lock(name) as lock, open(trace, "a", buffering=1) as file:
-                file.write(f"enter {lock.token}\n")
+            with shared, open(trace, "a", buffering=1) as file:
+                file.write(f"enter {shared.token}\n")
                 time.sleep(0.005)
-                file.write(f"leave {lock.token}\n")
+                file.write(f"leave {shared.token}\n")
 
     threads = [threading.Thread(target=contend) for _ in range(2)]
     for thread in threads:
@@ -38,20 +41,38 @@ def count(name: str, trace: str) -> None:
         thread.join()
 
 
-def hold(name: str, timeout: str, stop_file: str, child: str = "") -> None:
-    with client.lock(name, float(timeout)) as lock:
-        if child:
+def hold(name: str, timeout: str, stop_file: str, option: str = "") -> None:
+    if option == "lead":
+        lock = client.elect("app", name[len("app/") :], "", float(timeout))
+    else:
+        permits = 2 if option == "permits" else 1
+        lock = client.lock(
+            name, float(timeout), permits=permits, on_lost="notify" if "notify" in option else "kill"
+        )
+    with lock:
+        if option == "child":
             if (fork := os.fork()) == 0:
                 lock.release()
-                try:
-                    client.lock(name, 0).acquire()
-                except holdfast.Busy:
-                    os._exit(0)
-                os._exit(1)
+                os._exit(lock.locked() or lock.acquire(blocking=False))
             assert os.waitpid(fork, 0)[1] == 0, "a forked child has released or shared the lock"
             say("child", subprocess.Popen(["sleep", "300"]).pid)
-        work(lock, stop_file)
+        work(lock, stop_file, option == "notify-deaf")
     say("released")
+
+
+def basics() -> None:
+    client.put("app", "b/1", "")
+    client.put("app", "b/2", "", while_alive=True)
+    say(*client.list("app", "b/"))
+    say(*(client.next_number("orders", agreed=True) for _ in range(2)))
+
+
+def states() -> None:
+    for event in client.watch("app", "s/", states=True):
+        if isinstance(event, holdfast.State):
+            say(event.value)
+        else:
+            show(event.key, event.entry)
 
 
 def values() -> None:
@@ -83,7 +104,8 @@ def watch() -> None:
 
 
 def lead(value: str, stop_file: str) -> None:
-    with client.elect("app", "leader", value) as lock:
+    with client.elect("app", "leader", "starting") as lock:
+        client.put("app", "leader", value, fence=lock.token)
         work(lock, stop_file)
 
 
@@ -95,7 +117,8 @@ def observe() -> None:
 def task(argument: str) -> None:
     first = client.enqueue("tasks", [argument], key="once")
     assert client.enqueue("tasks", [argument], key="once").id == first.id
-    say(client.wait("tasks", first.id).state, client.wait("tasks", client.enqueue("tasks", []).id).state)
+    good, bad = client.wait("tasks", first.id), client.wait("tasks", client.enqueue("tasks", []).id)
+    say(good.state, good.exit_status, bad.state, bad.exit_status)
 
 
 def job() -> None:

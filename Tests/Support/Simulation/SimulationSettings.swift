@@ -49,6 +49,8 @@ package struct SimulationSettings: Sendable {
     package var hasSupervision = false
     /// Whether jobs have dependencies, and drains and the loss of a host outlast the other faults.
     package var hasDrains = false
+    /// Whether some lock holders are never killed (G29), and locks are broken (G28).
+    package var hasServers = false
     /// Whether no host or link fails and no host is drained, which permits stricter checks.
     package var isCalm = false
     /// The workload and the only fault of a cluster whose hosts are far apart, if it is one.

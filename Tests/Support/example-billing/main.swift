@@ -13,7 +13,7 @@ func addInvoice(token: FencingToken) throws {
 }
 
 let client = HoldfastClient()
-try await client.withLock("billing/leader") { token in
+try await client.withLock("billing/leader", resignsOnDrain: true) { token in
     _ = try await client.put(
         "leader", "swift", in: "billing", condition: .always,
         lifetime: Lifetime(key: "billing/leader"), fence: token)

@@ -97,7 +97,10 @@ extension EntryService {
         _ selection: EntryWatchFilter,
         _ request: APIRequest<Void, StreamedResponse<EntryEventDocument>>
     ) {
-        request.streamEvents { self.watchEntries(selection, since: request[.sinceID], $0) }
+        request.streamEvents {
+            self.watchEntries(
+                selection, since: request[.sinceID], reportsState: request[.withState], $0)
+        }
     }
 
     /// Validates the value and the precondition of a write.

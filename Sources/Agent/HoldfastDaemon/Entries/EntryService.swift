@@ -6,6 +6,7 @@ import HoldfastNode
 import HoldfastRecords
 import HoldfastServer
 import HoldfastSessions
+import NIOCore
 
 /// Serves the API requests for the key-value store.
 ///
@@ -18,6 +19,13 @@ final class EntryService {
     ///
     /// If it is `nil`, entries cannot be bound to a process.
     private let processes: BoundProcessWatcher?
+    /// The watches that report their state.
+    private var stateWatchers: [ObjectIdentifier: EntryWatcher] = [:]
+    private var isStateReportScheduled = false
+    /// Whether this host has lost its quorum, and has not caught up since.
+    ///
+    /// It is kept up to date only while a watch reports it.
+    private(set) var isCutOff = false
     var node: APILoopNodeClient { self.context.node }
     private var hostInfo: HostInfo { self.context.hostInfo }
     var host: HostName { self.hostInfo.host }
@@ -415,9 +423,9 @@ final class EntryService {
 
     /// Streams the changes after `since`, followed by new changes.
     ///
-    /// If `since` is `nil`, only new changes are sent.
+    /// If `since` is `nil`, only new changes are sent, unless the watch reports its state.
     func watchEntries(
-        _ selection: EntryWatchFilter, since: String?,
+        _ selection: EntryWatchFilter, since: String?, reportsState: Bool = false,
         _ subscriber: @escaping Subscriber<EntryEventDocument>
     ) -> Cancellation {
         var (isCancelled, stopWatch, stopSubscription) = (
@@ -426,7 +434,8 @@ final class EntryService {
         self.context.requireCompleteCache("cannot watch for changes", { subscriber(.ended($0)) }) {
             guard !isCancelled else { return }
             stopSubscription = self.node.subscribeToAll()
-            stopWatch = self.watchCache(selection, since: since, subscriber)
+            stopWatch = self.watchCache(
+                selection, since: since, reportsState: reportsState, subscriber)
         }
         return {
             isCancelled = true
@@ -436,7 +445,7 @@ final class EntryService {
     }
 
     private func watchCache(
-        _ selection: EntryWatchFilter, since: String?,
+        _ selection: EntryWatchFilter, since: String?, reportsState: Bool,
         _ subscriber: @escaping Subscriber<EntryEventDocument>
     ) -> Cancellation {
         let cursor = since.flatMap(WatchCursor.init)
@@ -450,13 +459,38 @@ final class EntryService {
             return {}
         }
         subscriber(.opened)
-        let watch = EntryWatcher(self, selection, subscriber)
-        if let cursor {
+        let watch = EntryWatcher(self, selection, reportsState: reportsState, subscriber)
+        if reportsState {
+            self.stateWatchers[ObjectIdentifier(watch)] = watch
+            self.updateState()
+        }
+        if cursor != nil || reportsState {
             watch.catchUp(EntryWatchReplay(self, selection, since: cursor))
         } else {
             watch.follow()
         }
-        return watch.cancel
+        return {
+            self.stateWatchers[ObjectIdentifier(watch)] = nil
+            watch.cancel()
+        }
+    }
+
+    /// Updates `isCutOff` after a refresh, and schedules the next report to the watches.
+    ///
+    /// An unchanged state is reported too, so that a client notices an agent that hangs.
+    private func updateState() {
+        let health = self.node.cache.health
+        self.isCutOff =
+            !health.status.quorum.isAvailable || self.isCutOff && !health.isCacheComplete
+        guard !self.stateWatchers.isEmpty, !exchange(&self.isStateReportScheduled, with: true)
+        else { return }
+        self.node.loop.assumeIsolated().scheduleTask(in: .seconds(1)) {
+            self.node.refresh {
+                self.isStateReportScheduled = false
+                self.updateState()
+                for watch in self.stateWatchers.values { watch.reportState() }
+            }
+        }
     }
 
     func index(_ number: UInt64) -> String { "\(self.hostInfo.host):\(number)" }

@@ -22,10 +22,15 @@ final class EntryWatchReplay {
     /// The explanation that the `skipped` event gives to the client.
     private var skipReason = "this host no longer has the changes after this index"
 
-    init(_ service: EntryService, _ selection: EntryWatchFilter, since cursor: WatchCursor) {
+    /// Creates a replay that starts after `cursor`, or with the current entries if it is `nil`.
+    init(_ service: EntryService, _ selection: EntryWatchFilter, since cursor: WatchCursor?) {
         self.service = service
         self.selection = selection
-        self.resumeIndex = cursor.description
+        self.resumeIndex = cursor?.description ?? service.index(0)
+        guard let cursor else {
+            self.skipReason = "the watch starts with the current values"
+            return
+        }
         if cursor.host != service.host.text {
             self.skipReason =
                 "the index was issued by \(cursor.host), but this host is \(service.host)"

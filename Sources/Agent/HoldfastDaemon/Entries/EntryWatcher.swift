@@ -13,14 +13,16 @@ final class EntryWatcher {
     private let subscriber: Subscriber<EntryEventDocument>
     private var unsubscribe: Cancellation?
     private var isCancelled = false
+    private let reportsState: Bool
 
     init(
-        _ service: EntryService, _ selection: EntryWatchFilter,
+        _ service: EntryService, _ selection: EntryWatchFilter, reportsState: Bool,
         _ subscriber: @escaping Subscriber<EntryEventDocument>
     ) {
         self.service = service
         self.selection = selection
         self.subscriber = subscriber
+        self.reportsState = reportsState
     }
 
     /// Sends past events as fast as the client reads them, and then streams new changes.
@@ -32,7 +34,7 @@ final class EntryWatcher {
                 if let event = backlog.next() { return event }
                 isFinished = true
                 self.follow()
-                return nil
+                return self.stateEvent
             })
     }
 
@@ -45,6 +47,18 @@ final class EntryWatcher {
             guard self.selection.contains(change.entry) else { return }
             self.subscriber(.element(self.service.event(change)))
         }
+    }
+
+    /// The event that tells the client whether its values are current, or `nil` during a replay.
+    private var stateEvent: EntryEventDocument? {
+        guard self.reportsState, self.unsubscribe != nil else { return nil }
+        return EntryEventDocument(
+            index: self.service.index(self.service.log.lastNumber),
+            kind: self.service.isCutOff ? .stale : .current)
+    }
+
+    func reportState() {
+        if let event = self.stateEvent { self.subscriber(.element(event)) }
     }
 
     private func skip() {

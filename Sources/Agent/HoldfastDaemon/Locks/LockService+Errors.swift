@@ -20,6 +20,13 @@ extension LockService {
             exit: .inputOutput)
     }
 
+    static func resignationError(_ key: Key) -> APIFailure {
+        APIFailure(
+            status: 503, summary: "the lock '\(key)' must be released",
+            why: "this host is draining",
+            next: "stop the work, so that a candidate on another host can lead", exit: .inputOutput)
+    }
+
     static func notOwner(_ verb: String, _ key: Key, _ owner: LockOwner) -> APIFailure {
         APIFailure(
             status: 403, summary: "cannot \(verb) the lock '\(key)'",

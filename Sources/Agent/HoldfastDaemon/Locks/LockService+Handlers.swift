@@ -29,7 +29,9 @@ extension LockService {
             self.takeLock($0[.key], id: $0[.lockID], by: $0.lockCaller, $0.reply)
         }
         router.handle(.releaseLock) {
-            self.unlock($0[.key], id: $0[.lockID], by: $0.lockCaller, $0.reply)
+            self.unlock(
+                $0[.key], id: $0[.lockID], abandonsWork: $0[.workAbandoned], by: $0.lockCaller,
+                $0.reply)
         }
         router.handle(.leaveLock) {
             self.leaveLock($0[.key], id: $0[.lockID], by: $0.lockCaller, $0.reply)

@@ -51,7 +51,21 @@ extension LockService {
         guard input.onLost != .freeze || !input.isHeldByConnection else {
             throw .badRequest(
                 summary, why: "a lock with the scope 'connection' cannot be frozen",
-                next: "set 'on_lost' to 'kill' or 'signal', or use the scope 'process'")
+                next: "set 'on_lost' to 'kill', 'signal' or 'notify', or use the scope 'process'")
+        }
+        let needsConnection =
+            input.onLost == .notify || input.renewals == true || input.resignsOnDrain == true
+        guard input.isHeldByConnection || !needsConnection else {
+            throw .badRequest(
+                summary,
+                why:
+                    "'on_lost: notify', 'renewals' and 'resigns_on_drain' need the scope 'connection'",
+                next: "use that scope, or omit them")
+        }
+        guard input.onLost != .notify || input.contain == nil else {
+            throw .badRequest(
+                summary, why: "a holder with 'on_lost: notify' gets no cgroup",
+                next: "omit 'contain'")
         }
         guard input.signal == nil || input.onLost == .signal else {
             throw .badRequest(
@@ -97,6 +111,17 @@ extension LockService {
     ) throws(APIFailure) -> LockRequester {
         let summary = Self.summary(key, input)
         let translated = input.pid.map { ProcStat.translate($0, from: peer.processID) }
+        // A forwarder could end the connection, and with it the lock, while the holder works.
+        guard
+            input.renewals != true || peer.processID <= 0
+                || translated ?? peer.processID == peer.processID
+        else {
+            throw APIFailure(
+                status: 409, summary: summary,
+                why: "the request came through another process, such as an SSH tunnel or a proxy",
+                next: "run the program on a host of the cluster, and use the agent's own socket",
+                exit: .badData)
+        }
         guard peer.processID > 0, let holderID = translated ?? peer.processID else {
             throw APIFailure(
                 status: 409, summary: summary, why: peer.unknownProcessReason,
@@ -127,13 +152,13 @@ extension LockService {
         // If a cgroup is required, the guard must prove that it can create one before the request
         // is queued.
         case .process: input.contain == nil ? .treeAfterGrant : .treeImmediately
-        case .connection, nil: .processOnly
+        case .connection, nil: input.onLost == .notify ? .uncontained : .processOnly
         }
     }
 
     private static func action(_ input: AcquireLockRequest) -> LeaseDeadlinePolicy {
         switch input.onLost ?? .kill {
-        case .kill: .kill
+        case .kill, .notify: .kill
         case .freeze: .freeze
         case .signal: .stop
         }

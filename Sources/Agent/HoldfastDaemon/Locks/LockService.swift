@@ -32,7 +32,11 @@ final class LockService {
         var registration: LockClientConnections.Registration?
         /// The ID of the holding, once the client has acquired the lock.
         var holdingID: String?
-        /// Whether the holder has been told that the lease is about to expire.
+        var wantsRenewals = false
+        var resignsOnDrain = false
+        /// Whether the request resumes a grant of an earlier agent.
+        var isResumed = false
+        /// Whether the holder has been told to stop its work.
         var isWarned = false
         /// Whether the request's timeout has passed.
         var isOverdue = false
@@ -55,7 +59,7 @@ final class LockService {
     private var throttle = LockNameThrottle()
     private var lastLockID: LockID = 0
     private var isProbeScheduled = false
-    private var isLeaseCheckScheduled = false
+    private var leaseCheck: (dueAt: NIODeadline, task: Scheduled<Void>)?
     /// The number of deadlock probes that may still be forwarded before the next round starts.
     private var probeBudget = 0
 
@@ -92,7 +96,10 @@ final class LockService {
                     seesAllNames: seesAllNames,
                     subscriber: subscriber,
                     registration: self.node.lockClients?.register(
-                        peer.socket, key: key, processID: request.processID))
+                        peer.socket, key: key, processID: request.processID),
+                    wantsRenewals: input.renewals == true,
+                    resignsOnDrain: input.resignsOnDrain == true,
+                    isResumed: request.resumes != nil)
                 self.node.send(.lock(.requested(id, request)))
                 // A timeout must not end a grant that the request resumes.
                 if let seconds = input.timeout, request.waits, request.resumes == nil {
@@ -141,7 +148,8 @@ final class LockService {
             return completion(.failure(error))
         }
         if input.isHeldByConnection,
-            let known = self.requesters.requester(peer, holderID: input.pid)
+            let known = self.requesters.requester(peer, holderID: input.pid),
+            input.renewals != true || known.processID == peer.processID
         {
             return completion(.success(known.complete(request)))
         }
@@ -218,7 +226,7 @@ final class LockService {
         }
         if let (_, held) = self.subscription(holding: key, id: id) {
             // A process may have dropped its privileges since it acquired the lock.
-            let isHolder = held.hold == .processOnly && held.processID == caller.peer.processID
+            let isHolder = held.hold.isSingleProcess && held.processID == caller.peer.processID
             return isHolder ? completion(.success(nonce)) : check(held.owner)
         }
         // The holding's client has disconnected, or an earlier agent granted the lock.
@@ -235,15 +243,16 @@ final class LockService {
 
     /// Releases a lock that a connection holds, and replies when the release is committed.
     func unlock(
-        _ key: Key, id: String, by caller: LockClientIdentity,
+        _ key: Key, id: String, abandonsWork: Bool = false, by caller: LockClientIdentity,
         _ completion: @escaping ReplyHandler<LockDocument>
     ) {
         guard let (subscription, held) = self.subscription(holding: key, id: id) else {
-            return self.unlockWithoutConnection(key, id: id, by: caller, completion)
+            return self.unlockWithoutConnection(
+                key, id: id, abandonsWork: abandonsWork, by: caller, completion)
         }
         self.authorize("release", key, id: id, caller) { result in
             if case .failure(let failure) = result { return completion(.failure(failure)) }
-            guard held.hold == .processOnly else {
+            guard held.hold.isSingleProcess else {
                 completion(
                     .failure(
                         APIFailure(
@@ -255,6 +264,9 @@ final class LockService {
                             exit: .badData)))
                 return
             }
+            if abandonsWork, let nonce = Identifier128(id) {
+                self.node.send(.lock(.workAbandoned(key, nonce)))
+            }
             self.subscriptions[subscription]?.onReleased.append(completion)
             self.node.send(.lock(.releaseRequested(subscription)))
         }
@@ -262,7 +274,7 @@ final class LockService {
 
     /// Releases a lock that an earlier agent granted to a connection.
     private func unlockWithoutConnection(
-        _ key: Key, id: String, by caller: LockClientIdentity,
+        _ key: Key, id: String, abandonsWork: Bool, by caller: LockClientIdentity,
         _ completion: @escaping ReplyHandler<LockDocument>
     ) {
         let notHeld = APIFailure(
@@ -277,7 +289,8 @@ final class LockService {
             case .success(let nonce?):
                 // The holder may have reconnected in the meantime.
                 guard self.subscription(holding: key, id: id) == nil else {
-                    return self.unlock(key, id: id, by: caller, completion)
+                    return self.unlock(
+                        key, id: id, abandonsWork: abandonsWork, by: caller, completion)
                 }
                 self.lastLockID += 1
                 self.subscriptions[self.lastLockID] = Subscription(
@@ -286,6 +299,7 @@ final class LockService {
                         guard case .ended(let failure?) = event else { return }
                         completion(.failure(failure.status == 404 ? notHeld : failure))
                     }, onReleased: [completion])
+                if abandonsWork { self.node.send(.lock(.workAbandoned(key, nonce))) }
                 self.node.send(.lock(.releaseRequestedByID(self.lastLockID, key, nonce)))
             }
         }
@@ -337,37 +351,90 @@ final class LockService {
 
     // MARK: Warnings before the lease expires
 
-    /// Tells the holders of the scope `connection` when the lease passes its soft deadline.
+    /// Tells the holders of the scope `connection` how long the lease lasts, and when to stop.
     ///
-    /// This lets them release their locks and survive. Safety rests on the guard alone.
+    /// This lets them release their locks and survive. Unless a holder has chosen `on_lost: notify`,
+    /// safety rests on the guard alone.
     private func scheduleLeaseCheck(in delay: Duration) {
-        guard !exchange(&self.isLeaseCheckScheduled, with: true) else { return }
-        self.node.loop.assumeIsolated().scheduleTask(in: TimeAmount(delay)) {
-            self.node.refresh {
-                self.isLeaseCheckScheduled = false
-                self.checkLease()
-            }
+        let dueAt = NIODeadline.now() + TimeAmount(delay)
+        guard dueAt < self.leaseCheck?.dueAt ?? .distantFuture else { return }
+        self.leaseCheck?.task.cancel()
+        let task = self.node.loop.assumeIsolated().scheduleTask(deadline: dueAt) {
+            self.leaseCheck = nil
+            self.node.refresh(.basic, self.checkLease)
         }
+        self.leaseCheck = (dueAt, task)
+    }
+
+    /// The time until the soft deadline, as of the last refresh.
+    ///
+    /// A restarted agent does not know it until it has renewed the lease.
+    private var timeUntilSoftDeadline: Duration? {
+        let lease = self.context.hostInfo.lease
+        guard case .serving(_, let remaining?) = self.node.cache.health.status.session else {
+            return nil
+        }
+        return remaining - (lease.hardDeadline - lease.softDeadline)
+    }
+
+    /// Returns the seconds after which a holder that hears nothing more must stop.
+    ///
+    /// That is halfway between the deadlines, so that the decision of a working agent arrives first.
+    private func validity(_ untilSoft: Duration) -> Double {
+        let lease = self.context.hostInfo.lease
+        return max(.zero, untilSoft + (lease.hardDeadline - lease.softDeadline) / 2).inSeconds
     }
 
     private func checkLease() {
-        let holders = self.holdings.values.filter {
-            self.subscriptions[$0].map { $0.hold == .processOnly && !$0.isWarned } == true
+        let untilSoft = self.timeUntilSoftDeadline
+        var hasHolders = false
+        for id in self.holdings.values {
+            guard let holder = self.subscriptions[id], holder.hold.isSingleProcess,
+                !holder.isWarned,
+                holder.onReleased.isEmpty
+            else { continue }
+            if let untilSoft, untilSoft <= .zero {
+                self.warn(id, Self.lockLostError(holder.key, .fenced))
+            } else if holder.resignsOnDrain, self.node.cache.health.refusesLocks {
+                self.warn(id, Self.resignationError(holder.key))
+            } else {
+                hasHolders = true
+                guard holder.wantsRenewals, let untilSoft else { continue }
+                var update = LockDocument(key: holder.key.text, state: .renewed)
+                update.validFor = self.validity(untilSoft)
+                holder.subscriber(.element(update))
+            }
         }
-        guard !holders.isEmpty else { return }
-        let lease = self.context.hostInfo.lease
-        // A restarted agent does not know the deadlines until it has renewed the lease.
-        guard case .serving(_, let remaining?) = self.node.cache.health.status.session else {
-            return self.scheduleLeaseCheck(in: lease.heartbeatInterval)
+        guard hasHolders else { return }
+        let interval = self.context.hostInfo.lease.heartbeatInterval / 2
+        self.scheduleLeaseCheck(in: min(interval, untilSoft ?? Self.leaseCheckDelay))
+    }
+
+    /// Tells a holder to stop its work, unless it has already asked to release the lock.
+    private func warn(_ id: LockID, _ failure: APIFailure) {
+        guard let holder = self.subscriptions[id], !holder.isWarned, holder.onReleased.isEmpty
+        else { return }
+        self.subscriptions[id]?.isWarned = true
+        holder.subscriber(
+            .element(LockDocument(key: holder.key.text, state: .expiring, error: failure.document)))
+    }
+
+    /// Reports a grant to its client.
+    private func report(_ grant: LockDocument, to id: LockID, _ subscription: Subscription) {
+        var grant = grant
+        let needsValidity = subscription.wantsRenewals && !subscription.isResumed
+        let softDeadline = self.context.hostInfo.lease.softDeadline
+        guard subscription.hold == .uncontained else {
+            // An upper bound serves until the first check, because the guard enforces the deadline.
+            if needsValidity { grant.validFor = self.validity(softDeadline) }
+            return subscription.subscriber(.element(grant))
         }
-        let untilSoft = remaining - (lease.hardDeadline - lease.softDeadline)
-        guard untilSoft <= .zero else { return self.scheduleLeaseCheck(in: untilSoft) }
-        for id in holders {
-            self.subscriptions[id]?.isWarned = true
-            guard let holder = self.subscriptions[id] else { continue }
-            let error = Self.lockLostError(holder.key, .fenced).document
-            holder.subscriber(
-                .element(LockDocument(key: holder.key.text, state: .expiring, error: error)))
+        grant.containment = nil
+        self.node.refresh {
+            if needsValidity {
+                grant.validFor = self.validity(self.timeUntilSoftDeadline ?? softDeadline)
+            }
+            self.subscriptions[id]?.subscriber(.element(grant))
         }
     }
 
@@ -415,7 +482,7 @@ final class LockService {
             lockHolder.token == last.token
         else { return }
         let nonce = lockHolder.queueEntry.nonce.description
-        guard self.subscription(holding: last.key, id: nonce)?.1.hold != .processOnly else {
+        guard self.subscription(holding: last.key, id: nonce)?.1.hold.isSingleProcess != true else {
             return
         }
         for (id, waiter) in self.waiters
@@ -531,14 +598,14 @@ final class LockService {
             self.subscriptions[id]?.isOpen = true
             self.subscriptions[id]?.holdingID = nonce.description
             self.holdings[nonce.description] = id
-            if subscription.hold == .processOnly {
+            if subscription.hold.isSingleProcess {
                 self.scheduleLeaseCheck(in: Self.leaseCheckDelay)
             }
-            subscriber(
-                .element(
-                    LockDocument(
-                        key: key.text, state: .held, token: token, id: nonce.description,
-                        containment: containment.description)))
+            self.report(
+                LockDocument(
+                    key: key.text, state: .held, token: token, id: nonce.description,
+                    containment: containment.description), to: id, subscription)
+        case .warned(let reason): self.warn(id, Self.lockLostError(key, reason))
         case .heldBySurvivor(let nonce, let processID):
             subscriber(
                 .element(

@@ -1,5 +1,6 @@
 public import HoldfastAPI
 internal import HoldfastJSON
+internal import Synchronization
 
 /// A change to a key-value entry, as reported by a watch.
 public struct EntryChange: Hashable, Sendable {
@@ -18,11 +19,11 @@ public struct EntryChange: Hashable, Sendable {
     public var kind: Kind
     /// The bucket that contains the key.
     ///
-    /// It is `nil` only in a `skipped` event.
+    /// It is `nil` only in a `skipped`, `current` or `stale` event.
     public var bucket: String?
     /// The key that changed.
     ///
-    /// It is `nil` only in a `skipped` event.
+    /// It is `nil` only in a `skipped`, `current` or `stale` event.
     public var key: String?
     /// The revision of the new value, or of the deletion.
     public var token: FencingToken?
@@ -50,5 +51,20 @@ public struct EntryChange: Hashable, Sendable {
         self.value = try document.base64.map([UInt8].init(base64:))
         self.reason = document.reason
         self.missedCount = document.missed ?? 0
+    }
+
+    /// Returns a function that converts the events of one watch, and drops unknown kinds and repeated states.
+    static func decoder() -> @Sendable (EntryEventDocument) throws -> EntryChange? {
+        let lastState = Mutex<Kind?>(nil)
+        return { event in
+            switch event.kind {
+            case .unknown: return nil
+            case .skipped, .current, .stale:
+                let previous = lastState.withLock { exchange(&$0, with: event.kind) }
+                guard previous != event.kind || event.kind == .skipped else { return nil }
+            case .put, .deleted, .ended, .present: break
+            }
+            return try EntryChange(event)
+        }
     }
 }

@@ -194,14 +194,18 @@ extension HoldfastClient {
     ///   - bucket: The bucket that contains the key.
     ///   - index: The index of the last change already seen on this host. Later changes are
     ///     replayed first. If they are no longer available, the stream reports a `skipped` event.
+    ///   - withState: Whether to start with the current values unless `index` is given, and to report
+    ///     `current` when they are complete and `stale` when this host is cut off.
     /// - Returns: A sequence of changes that can be iterated once.
     /// - Throws: ``HoldfastError/Code/invalidRequest`` if an argument is invalid.
     public func watch(
-        _ key: String, in bucket: String = Self.defaultBucket, since index: String? = nil
+        _ key: String, in bucket: String = Self.defaultBucket, since index: String? = nil,
+        withState: Bool = false
     ) async throws(HoldfastError) -> Updates<EntryChange> {
-        try await self.stream(EndpointRequest(.watchEntry, bucket, key).with(.sinceID, index)) {
-            $0.kind == .unknown ? nil : try EntryChange($0)
-        }
+        try await self.stream(
+            EndpointRequest(.watchEntry, bucket, key).with(.sinceID, index).with(
+                .withState, withState),
+            EntryChange.decoder())
     }
 
     /// Streams the changes to all entries whose keys have a prefix.
@@ -213,13 +217,17 @@ extension HoldfastClient {
     ///   - bucket: The bucket that contains the keys.
     ///   - index: The index of the last change already seen on this host. Later changes are
     ///     replayed first.
+    ///   - withState: Whether to start with the current values unless `index` is given, and to report
+    ///     `current` when they are complete and `stale` when this host is cut off.
     /// - Returns: A sequence of changes that can be iterated once.
     /// - Throws: ``HoldfastError/Code/invalidRequest`` if an argument is invalid.
     public func watch(
-        prefix: String, in bucket: String = Self.defaultBucket, since index: String? = nil
+        prefix: String, in bucket: String = Self.defaultBucket, since index: String? = nil,
+        withState: Bool = false
     ) async throws(HoldfastError) -> Updates<EntryChange> {
         try await self.stream(
-            EndpointRequest(.watchBucket, bucket).with(.prefix, prefix).with(.sinceID, index)
-        ) { $0.kind == .unknown ? nil : try EntryChange($0) }
+            EndpointRequest(.watchBucket, bucket).with(.prefix, prefix).with(.sinceID, index).with(
+                .withState, withState),
+            EntryChange.decoder())
     }
 }

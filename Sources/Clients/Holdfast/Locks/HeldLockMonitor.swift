@@ -14,13 +14,8 @@ struct HeldLockMonitor: Sendable {
 
     private var acquisition: LockAcquisition { self.grant.acquisition }
 
-    /// How long a restarted agent may report the lock as unknown before the client considers it
-    /// lost.
-    private static let unknownLockTimeout = Duration.seconds(8)
-    /// How long to retry a release while the agent is down.
-    ///
-    /// By then, the guard has killed any process that still holds a lock.
-    private static let agentDownTimeout = Duration.seconds(60)
+    /// How long the monitor may take to read the updates that arrived while this process was paused.
+    private static let catchUpTime = Duration.milliseconds(50)
 
     private enum Event<Value: Sendable>: Sendable {
         case bodyFinished(Result<Value, any Error>)
@@ -32,7 +27,9 @@ struct HeldLockMonitor: Sendable {
         _ body: @escaping @Sendable (FencingToken) async throws -> Value
     ) async throws -> Value {
         guard let id = self.grant.id else { return try await body(self.grant.token) }
-        return try await self.run(id, MonitorState(), body)
+        let state = MonitorState()
+        state.renew(self.grant.document, at: self.grant.receivedAt)
+        return try await self.run(id, state, body)
     }
 
     private func run<Value: Sendable>(
@@ -43,9 +40,10 @@ struct HeldLockMonitor: Sendable {
         // body has finished.
         let monitorTask = Task { await self.monitor(id, state) }
         guard !Task.isCancelled else {
-            _ = await self.release(id, state, monitorTask)
+            _ = await self.release(id, isLost: false, state, monitorTask)
             throw CancellationError()
         }
+        let watchdog = Task { await self.waitForSilence(state) }
         let heldLock = HeldLock(self.acquisition.key, at: self.acquisition.socket)
         let (result, loss) = await withTaskGroup(of: Event<Value>.self) { group in
             group.addTask {
@@ -58,20 +56,24 @@ struct HeldLockMonitor: Sendable {
                 }
             }
             group.addTask { .monitorFinished(await monitorTask.value) }
+            group.addTask { .monitorFinished(await watchdog.value) }
             var (result, loss): (Result<Value, any Error>?, HoldfastError?)
             for await event in group {
                 switch event {
                 case .monitorFinished(let end):
                     guard result == nil else { break }
                     // The lock no longer protects the body, so the body must stop.
-                    loss = end ?? self.releasedByOtherClientError
+                    loss = loss ?? end ?? self.releasedByOtherClientError
                     group.cancelAll()
                 case .bodyFinished(let end):
                     result = end
                     heldLock.markReleased()
-                    if loss == nil || state.connection.withLock({ $0 != nil }) {
-                        loss = await self.release(id, state, monitorTask) ?? loss
-                    }
+                    // Only a loss that precedes the end of the body concerns the caller.
+                    if loss == nil, state.isOverdue { loss = await watchdog.value }
+                    watchdog.cancel()
+                    loss = state.loss.withLock { $0 } ?? loss
+                    let unnoticed = await self.release(id, isLost: loss != nil, state, monitorTask)
+                    loss = loss ?? unnoticed
                 }
             }
             return (result, loss)
@@ -83,21 +85,45 @@ struct HeldLockMonitor: Sendable {
 
     // MARK: Monitoring
 
-    /// The final status of the lock, as observed by the monitor task.
-    private enum Outcome: Sendable {
-        case released
-        case lost(HoldfastError)
-        /// The restarted agent kept reporting the lock as unknown.
-        case unknown(HoldfastError)
-    }
-
     /// The state that the monitor task shares with the code that releases the lock.
     private final class MonitorState: Sendable {
-        let outcome = Mutex<Outcome?>(nil)
+        let loss = Mutex<HoldfastError?>(nil)
+        /// Whether the agent has reported that the lock is no longer held.
+        let hasEnded = Mutex(false)
+        /// When the work must stop, unless the agent reports a renewal.
+        let deadline = Mutex<ContinuousClock.Instant?>(nil)
         /// A connection that delivered a warning or an invalid response.
         ///
         /// It stays open until the body finishes, because closing it would release the lock.
         let connection = Mutex<HTTPExchange?>(nil)
+
+        var isOverdue: Bool { self.deadline.withLock { $0.map { $0 <= .now } ?? false } }
+
+        func renew(_ update: LockDocument, at time: ContinuousClock.Instant = .now) {
+            guard let seconds = update.validFor, (0...1e9).contains(seconds) else { return }
+            self.deadline.withLock { $0 = time + .seconds(seconds) }
+        }
+
+        func record(_ loss: HoldfastError, isFinal: Bool) -> HoldfastError {
+            self.loss.withLock { $0 = loss }
+            self.hasEnded.withLock { $0 = isFinal }
+            return loss
+        }
+    }
+
+    /// Returns an error once the agent has missed a renewal, or `nil` if the task is canceled.
+    private func waitForSilence(_ state: MonitorState) async -> HoldfastError? {
+        while !Task.isCancelled {
+            let deadline = state.deadline.withLock { $0 } ?? .now + .seconds(1)
+            // A renewal can also move the deadline forward.
+            try? await Task.sleep(until: min(deadline, .now + .milliseconds(250)))
+            guard state.isOverdue else { continue }
+            try? await Task.sleep(for: Self.catchUpTime)
+            if state.isOverdue {
+                return self.lockLostError("the agent on this host has stopped responding")
+            }
+        }
+        return nil
     }
 
     /// Reads status updates until the lock is released or lost, and reconnects if the agent
@@ -111,18 +137,15 @@ struct HeldLockMonitor: Sendable {
             do throws(HoldfastError) {
                 let update = try await updates.nextLockUpdate()
                 switch update.state {
-                case .held, .queued, .inside: break
+                case .held, .renewed, .queued, .inside: state.renew(update)
                 case .unknown where update.error == nil: break
-                case .expiring:
+                case .expiring, .unknown:
                     state.connection.withLock { $0 = updates.exchange }
-                    return self.lossError(update)
+                    return state.record(self.lossError(update), isFinal: false)
                 case .released:
-                    state.outcome.withLock { $0 = .released }
+                    state.hasEnded.withLock { $0 = true }
                     return nil
-                case .lost, .refused, .unknown:
-                    let loss = self.lossError(update)
-                    state.outcome.withLock { $0 = .lost(loss) }
-                    return loss
+                case .lost, .refused: return state.record(self.lossError(update), isFinal: true)
                 }
             } catch {
                 guard error.code != .cancelled else {
@@ -132,31 +155,27 @@ struct HeldLockMonitor: Sendable {
                 // The agent is still running and would treat a disconnect as a release, so keep the
                 // connection open.
                 guard error.code != .invalidResponse else {
-                    let loss = self.lockLostError("invalid response from the agent: \(error.cause)")
                     state.connection.withLock { $0 = updates.exchange }
-                    state.outcome.withLock { $0 = .lost(loss) }
-                    return loss
+                    return state.record(
+                        self.lockLostError("invalid response from the agent: \(error.cause)"),
+                        isFinal: false)
                 }
                 updates.exchange.close()
-                switch await self.resume(id) {
-                case .success(let response): updates = response
-                case .failure(let loss):
-                    guard !Task.isCancelled else { return nil }
-                    state.outcome.withLock { $0 = .unknown(loss) }
-                    return loss
+                guard let response = await self.resume(id) else {
+                    return Task.isCancelled
+                        ? nil : state.record(self.unknownToAgentError, isFinal: true)
                 }
+                updates = response
             }
         }
     }
 
     /// Reconnects to a restarted agent and reports that this process still holds the lock.
     ///
-    /// It retries indefinitely while no agent is running, because the guard's deadline bounds that
-    /// wait.
-    private func resume(_ id: String) async -> Result<HTTPResponseBodyReader, HoldfastError> {
+    /// - Returns: `nil` if the lock is no longer held, or if the task is canceled.
+    private func resume(_ id: String) async -> HTTPResponseBodyReader? {
         var body = self.acquisition.request
         body.id = id
-        var unknownSince: ContinuousClock.Instant?
         while true {
             do {
                 try await Task.sleep(for: LockAcquisition.retryDelay)
@@ -164,16 +183,9 @@ struct HeldLockMonitor: Sendable {
                 // A holder must never time out and disconnect, because the agent would then grant
                 // the lock to another process.
                 request.timeout = .seconds(Int64.max)
-                return .success(try await self.acquisition.client.open(request))
+                return try await self.acquisition.client.open(request)
             } catch {
-                guard !Task.isCancelled else { return .failure(self.unknownToAgentError) }
-                guard (error as? HoldfastError)?.code == .lockLost else { continue }
-                // The new agent may not have received the guard's list of lock holders yet.
-                let since = unknownSince ?? .now
-                unknownSince = since
-                guard ContinuousClock.now < since + Self.unknownLockTimeout else {
-                    return .failure(self.unknownToAgentError)
-                }
+                if Task.isCancelled || (error as? HoldfastError)?.code == .lockLost { return nil }
             }
         }
     }
@@ -182,46 +194,44 @@ struct HeldLockMonitor: Sendable {
 
     /// Releases the lock and stops the monitor task.
     ///
-    /// - Returns: The error if the lock had already been lost, or `nil` otherwise.
+    /// - Returns: The error if the lock had been lost before the call, without this client's knowledge.
     private func release(
-        _ id: String, _ state: MonitorState, _ monitorTask: Task<HoldfastError?, Never>
+        _ id: String, isLost: Bool, _ state: MonitorState,
+        _ monitorTask: Task<HoldfastError?, Never>
     ) async -> HoldfastError? {
+        let request = EndpointRequest(.releaseLock, self.acquisition.key).with(.lockID, id)
+            .with(.workAbandoned, isLost)
         // An unstructured task releases the lock even if the caller is canceled.
-        let loss = await Task { await self.release(id, state) }.value
+        let loss = await Task { await self.send(request, state) }.value
         monitorTask.cancel()
         _ = await monitorTask.value
         return loss
     }
 
-    private func release(_ id: String, _ state: MonitorState) async -> HoldfastError? {
-        let deadline = ContinuousClock.now + Self.agentDownTimeout
-        // Whether an agent may have released the lock without the response reaching this client.
-        var mayBeReleased = false
-        while true {
+    private func send(_ release: EndpointRequest<LockDocument>, _ state: MonitorState) async
+        -> HoldfastError?
+    {
+        let deadline = ContinuousClock.now + LockGrant.responseTimeout
+        var isFirst = true
+        while !state.hasEnded.withLock({ $0 }) {
             do {
-                let update = try await self.grant.send(.releaseLock, id)
-                return update.state == .lost ? self.lossError(update) : nil
+                _ = try await self.acquisition.client.call(
+                    release, timeout: LockGrant.responseTimeout)
+                return nil
             } catch {
-                switch error.source {
-                // There is no quorum yet. The agent will complete the release, and this process no
-                // longer uses the lock.
-                case .transport(.timedOut, _, _): return nil
-                case .transport(.connectFailed, _, _), .client: break
-                case .transport: mayBeReleased = true
-                // Retry until a new agent is ready, or the monitor task has reported the loss of
-                // the lock. After any other response, closing the monitor's connection releases it.
-                case .response(let failure): if ![404, 503].contains(failure.status) { return nil }
+                // After any other response, closing the monitor's connection releases the lock.
+                if case .response(let failure) = error.source, failure.status != 503 {
+                    return isFirst && failure.status == 404 ? self.unknownToAgentError : nil
                 }
             }
-            switch state.outcome.withLock({ $0 }) {
-            case nil: break
-            case .released: return nil
-            case .lost(let loss): return loss
-            case .unknown(let loss): return mayBeReleased ? nil : loss
+            guard ContinuousClock.now < deadline else {
+                self.acquisition.releaseInBackground(release)
+                return nil
             }
-            guard ContinuousClock.now < deadline else { return self.unknownToAgentError }
+            isFirst = false
             try? await Task.sleep(for: LockAcquisition.retryDelay)
         }
+        return isFirst ? self.releasedByOtherClientError : nil
     }
 
     private func lossError(_ update: LockDocument) -> HoldfastError {

@@ -19,14 +19,12 @@ extension HoldfastClient {
     /// once the release is committed. Without a quorum, it returns once the agent has accepted the
     /// release.
     ///
-    /// **Loss of the lock.** If the host loses the quorum, `body` is canceled shortly before the
-    /// lease expires. Unless `body` has returned by then, the guard
-    /// **kills this process** with SIGKILL before the lock can be granted to another process. A
-    /// host that is shutting down sends SIGTERM first. If the client learns of the loss while the
-    /// process is still alive, it cancels `body`, waits for it to finish, and throws
-    /// ``HoldfastError/Code/lockLost`` regardless of the result. The work in `body` may then be
-    /// incomplete. Pass the fencing token to every resource that you write to, so that safety does
-    /// not depend on clocks or the kernel.
+    /// **Loss of the lock.** `body` is canceled shortly before the lock ends: if the host loses the
+    /// quorum or shuts down, if the agent stops responding, or if an operator breaks the lock. Unless
+    /// `body` has returned by then, the guard **kills this process** before the lock can be granted
+    /// to another one. After such a cancellation, the method throws ``HoldfastError/Code/lockLost``
+    /// regardless of the result, because the work may be incomplete. Pass the fencing token to every
+    /// resource that you write to, so that safety does not depend on clocks or the kernel.
     ///
     /// **Child processes.** The processes that this process starts after the request are killed
     /// with it: at the lease deadline, when the lock is broken, and if it exits before `body` has
@@ -39,6 +37,9 @@ extension HoldfastClient {
     ///   - permits: The maximum number of simultaneous holders. A value above 1 makes the lock a
     ///     semaphore. All callers must pass the same value.
     ///   - wait: How long to wait for the lock. `nil` waits indefinitely, and zero does not wait.
+    ///   - onLost: With `.notify`, no process is ever killed, so only the cancellation and the token
+    ///     protect the work.
+    ///   - resignsOnDrain: Whether a drain of this host cancels `body` too. Set it for a leader.
     ///   - body: The work to do under the lock. It runs in a child task and receives a fencing
     ///     token, which increases with every grant.
     /// - Returns: The value that `body` returns.
@@ -49,12 +50,13 @@ extension HoldfastClient {
     ///   `CancellationError` if the task is canceled before it holds the lock.
     public func withLock<Value: Sendable>(
         _ key: String, permits: Int = 1, wait: Duration? = nil,
+        onLost: AcquireLockRequest.OnLost = .kill, resignsOnDrain: Bool = false,
         _ body: @escaping @Sendable (_ token: FencingToken) async throws -> Value
     ) async throws -> Value {
         let client = HoldfastClient(socket: try self.findSocket(), timeout: self.timeout)
         let request = AcquireLockRequest(
             pid: getpid(), scope: .connection, timeout: wait.flatMap { $0 > .zero ? nil : 0 },
-            permits: permits)
+            onLost: onLost, permits: permits, renewals: true, resignsOnDrain: resignsOnDrain)
         let acquisition = LockAcquisition(key, request, wait: wait, using: client)
         guard permits > 1 || !HeldLock.isHeldByCurrentTask(key, at: acquisition.socket) else {
             throw acquisition.deadlockError("this task already holds the lock")

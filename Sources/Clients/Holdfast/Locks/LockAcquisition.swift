@@ -111,19 +111,24 @@ package struct LockAcquisition: Sendable {
     ///
     /// This process would otherwise hold that lock until its own exit, without knowing it.
     private func releaseUnreportedGrants(_ nonces: [String]) {
-        let deadline = ContinuousClock.now + Self.requeueTimeout
         for nonce in nonces {
-            Task {
-                let request = EndpointRequest(.releaseLock, self.key).with(.lockID, nonce)
-                while .now < deadline {
-                    do throws(HoldfastError) {
-                        _ = try await self.client.call(request, timeout: LockGrant.responseTimeout)
-                        return
-                    } catch {
-                        guard error.isAgentDown || error.code == .unavailable else { return }
-                    }
-                    try? await Task.sleep(for: .seconds(1))
+            self.releaseInBackground(EndpointRequest(.releaseLock, self.key).with(.lockID, nonce))
+        }
+    }
+
+    /// Repeats a release until an agent has answered it, because a lock can outlast any outage.
+    func releaseInBackground(_ request: EndpointRequest<LockDocument>) {
+        Task {
+            var delay = Duration.seconds(1)
+            while true {
+                do throws(HoldfastError) {
+                    _ = try await self.client.call(request, timeout: LockGrant.responseTimeout)
+                    return
+                } catch {
+                    guard error.isAgentDown || error.code == .unavailable else { return }
                 }
+                try? await Task.sleep(for: delay)
+                delay = min(delay * 1.2, .seconds(30))
             }
         }
     }
@@ -164,7 +169,8 @@ package struct LockAcquisition: Sendable {
             state.record(update)
             switch update.state {
             case .queued: try onQueued(update)
-            case .unknown: if let error = update.error { throw HoldfastError(ofLock: error) }
+            case .unknown, .renewed:
+                if let error = update.error { throw HoldfastError(ofLock: error) }
             case .held, .inside: return try await LockGrant(update, from: response, of: self)
             case .refused, .expiring, .lost, .released:
                 throw update.error.map(HoldfastError.init(ofLock:))

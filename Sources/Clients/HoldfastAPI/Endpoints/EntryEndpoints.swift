@@ -9,7 +9,7 @@ extension AnyEndpoint {
 
     package static let watchBuckets = Endpoint(
         .get, "/v1/kv", selectedBy: .watch, permission: .readSecrets,
-        summary: "Stream the changes to all values.", parameters: [.sinceID],
+        summary: "Stream the changes to all values.", parameters: [.sinceID, .withState],
         response: .events(EntryEventDocument.self))
 
     package static let listBuckets = Endpoint(
@@ -19,7 +19,8 @@ extension AnyEndpoint {
     package static let watchBucket = Endpoint(
         .get, "/v1/kv/{bucket}", selectedBy: .watch, permission: .readSecrets, grant: .readBucket,
         summary: "Stream the changes to the values of a bucket.",
-        parameters: [.bucket, .prefix, .sinceID], response: .events(EntryEventDocument.self))
+        parameters: [.bucket, .prefix, .sinceID, .withState],
+        response: .events(EntryEventDocument.self))
 
     package static let listEntries = Endpoint(
         .get, "/v1/kv/{bucket}", permission: .readSecrets, grant: .readBucket,
@@ -29,7 +30,8 @@ extension AnyEndpoint {
     package static let watchEntry = Endpoint(
         .get, "/v1/kv/{bucket}/{key}", selectedBy: .watch, permission: .readSecrets,
         grant: .readBucket,
-        summary: "Stream the changes to a value.", parameters: [.bucket, .key, .sinceID],
+        summary: "Stream the changes to a value.",
+        parameters: [.bucket, .key, .sinceID, .withState],
         response: .events(EntryEventDocument.self))
 
     package static let describeEntry = Endpoint(
@@ -64,6 +66,9 @@ extension AnyParameter {
     package static let bucket: Parameter<BucketName> = path(
         "bucket", "The name of the bucket.", noun: "bucket name", BucketName.init(_:))
     package static let watch = flag("watch", "Stream every change.")
+    package static let withState = flag(
+        "state",
+        "Start with the current values unless `since` is given, and send `current` and `stale`.")
     package static let sinceID = text("since", "Resume after the event with this `id`.")
     package static let omitValue = flag("brief", "Omit the value.")
     package static let quorumWait = waitTime(

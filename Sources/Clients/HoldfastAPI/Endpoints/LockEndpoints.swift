@@ -17,7 +17,8 @@ extension AnyEndpoint {
 
     package static let releaseLock = Endpoint(
         .delete, "/v1/locks/{key}", permission: .holdLocks, grant: .lock,
-        summary: "Release a lock, as its owner or as an operator.", parameters: [.key, .lockID],
+        summary: "Release a lock, as its owner or as an operator.",
+        parameters: [.key, .lockID, .workAbandoned],
         response: .json(LockDocument.self))
 
     package static let leaveLock = Endpoint(
@@ -38,6 +39,8 @@ extension AnyEndpoint {
 
 extension AnyParameter {
     package static let lockID = text("id", "ID of the lock request.").required()
+    package static let workAbandoned = flag(
+        "lost", "The holder has abandoned its work, so its children must be killed first.")
     package static let holderToken = unsigned("token", "Fencing token of the holder.")
         .required(hint: "pass the holder's fencing token, which 'holdfast whereis --json' shows")
 }

@@ -30,6 +30,10 @@ public struct AcquireLockRequest: Codable, Hashable, Sendable {
         case freeze
         /// Sends `signal` to the holder before the deadline, and kills it at the deadline.
         case signal
+        /// Never stops the holder, so that only the updates and the fencing token protect its work.
+        ///
+        /// It requires the scope `connection`.
+        case notify
     }
 
     /// The ID of the local process that will hold the lock, in the client's PID namespace.
@@ -71,13 +75,21 @@ public struct AcquireLockRequest: Codable, Hashable, Sendable {
     /// If one of those attempts holds the lock with the scope `connection`, the agent returns that
     /// grant.
     public var earlier: [String]?
+    /// Whether to send `renewed` updates, which the holder must keep reading.
+    ///
+    /// It requires the scope `connection`, and `pid` must be the process that has connected.
+    public var renewals: Bool?
+    /// Whether to send `expiring` when the host is drained, so that a leader resigns.
+    ///
+    /// It requires the scope `connection`.
+    public var resignsOnDrain: Bool?
 
     /// Creates a request for a lock on behalf of the process `pid`.
     public init(
         pid: Int32? = nil, scope: Scope? = nil, timeout: Double? = nil, onLost: OnLost? = nil,
         signal: Int32? = nil,
         permits: Int? = nil, contain: String? = nil, id: String? = nil, nonce: String? = nil,
-        earlier: [String]? = nil
+        earlier: [String]? = nil, renewals: Bool? = nil, resignsOnDrain: Bool? = nil
     ) {
         self.pid = pid
         self.scope = scope
@@ -89,12 +101,15 @@ public struct AcquireLockRequest: Codable, Hashable, Sendable {
         self.id = id
         self.nonce = nonce
         self.earlier = earlier
+        self.renewals = renewals
+        self.resignsOnDrain = resignsOnDrain
     }
 
     enum CodingKeys: String, TypoSuggestingCodingKey {
         case pid, scope, timeout
         case onLost = "on_lost"
-        case signal, permits, contain, id, nonce, earlier
+        case signal, permits, contain, id, nonce, earlier, renewals
+        case resignsOnDrain = "resigns_on_drain"
 
         static var aliases: [String: String] {
             ["wait": "timeout", "count": "permits", "process": "pid"]
@@ -118,9 +133,12 @@ public struct LockDocument: Codable, Hashable, Sendable {
         /// The lock stays held until the process and its descendants have exited. The grant needs
         /// no confirmation, and no further updates follow.
         case inside
-        /// The host's lease is about to expire. This is sent only for the scope `connection`.
+        /// The lock stays held for `valid_for` seconds. This is sent only for a request with `renewals`.
+        case renewed
+        /// The holder must stop its work and release the lock. This is sent only for the scope `connection`.
         ///
-        /// The holder is killed unless it releases the lock first, or the lease is renewed.
+        /// `error` gives the reason: the lease is about to expire, the lock is being broken, or the host
+        /// is shutting down or draining.
         case expiring
         /// The request was removed from the queue without a grant.
         ///
@@ -152,10 +170,14 @@ public struct LockDocument: Codable, Hashable, Sendable {
     public var id: String?
     /// The mechanism that tracks the holder's processes: `cgroup`, or the weaker `group` if cgroups
     /// are unavailable.
+    ///
+    /// It is absent for `on_lost: notify`.
     public var containment: String?
     /// The ID of the process that holds the lock.
     public var pid: Int32?
-    /// The reason for the state `refused` or `lost`.
+    /// The number of seconds after which the holder must stop its work, unless `renewed` arrives first.
+    public var validFor: Double?
+    /// The reason for the state `refused`, `expiring` or `lost`.
     public var error: ErrorDocument?
 
     package init(
@@ -172,6 +194,11 @@ public struct LockDocument: Codable, Hashable, Sendable {
         self.containment = containment
         self.pid = pid
         self.error = error
+    }
+
+    enum CodingKeys: String, CodingKey {
+        case key, state, ahead, lock, token, id, containment, pid, error
+        case validFor = "valid_for"
     }
 }
 

@@ -309,6 +309,12 @@ public struct EntryEventDocument: Codable, Hashable, Sendable {
         case skipped
         /// The current value of an existing entry, sent after a `skipped` event.
         case present
+        /// The events so far give the current values. This is sent only on request, and is repeated.
+        case current
+        /// The host is cut off, so the values may be out of date until `current` follows.
+        ///
+        /// This is sent only on request, and is repeated.
+        case stale
         /// A kind that a later version added.
         ///
         /// Skip such an event.
@@ -326,11 +332,11 @@ public struct EntryEventDocument: Codable, Hashable, Sendable {
     public var kind: Kind
     /// The key that changed.
     ///
-    /// It is absent in a `skipped` event.
+    /// It is absent in a `skipped`, `current` or `stale` event.
     public var key: String?
     /// The bucket that contains the key.
     ///
-    /// It is absent in a `skipped` event.
+    /// It is absent in a `skipped`, `current` or `stale` event.
     public var bucket: String?
     /// The revision of the new value, or of the deletion.
     public var token: UInt64?

@@ -5,10 +5,11 @@
     with holdfast.Client().lock("migrate", timeout=30) as lock:
         migrate(token=lock.token)
 
-Times are in seconds. Every error of a request is a subclass of `Error`.
+Times are in seconds. Every error of a request is a subclass of `Error`. Locks, elections and watches
+also work with `async with` and `async for`. The other calls block, so use `asyncio.to_thread`.
 """
 
-from ._client import Change, Client, Entry, Location, Task
+from ._client import Client, Location, Task
 from ._errors import (
     Busy,
     Conflict,
@@ -23,6 +24,7 @@ from ._errors import (
 )
 from ._job import Job, current_job
 from ._lock import Lock
+from ._watch import Change, Entry, State, Watch
 
 __all__ = [
     "Busy",
@@ -39,8 +41,10 @@ __all__ = [
     "NotFound",
     "OutcomeUnknown",
     "PermissionDenied",
+    "State",
     "Task",
     "Unavailable",
     "Unreachable",
+    "Watch",
     "current_job",
 ]

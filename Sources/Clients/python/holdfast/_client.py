@@ -3,40 +3,20 @@
 from __future__ import annotations
 
 import base64
+import builtins
 import contextlib
 import dataclasses
 import os
 import time
-from typing import Iterator, Sequence
+from typing import Literal, Sequence, overload
 
 from ._errors import Conflict, Error, NotFound, OutcomeUnknown
 from ._lock import Lock
-from ._transport import RETRY_DELAY, TRANSIENT, Document, Exchange, call, find_socket, target
+from ._transport import RETRY_DELAY, TRANSIENT, Document, call, find_socket, target
+from ._watch import Change, Entry, State, Stream, Watch, entry_of, leaders
 
 #: The time for which the agent holds one request that waits for a task.
 _LONG_POLL = 30.0
-
-
-@dataclasses.dataclass(frozen=True)
-class Entry:
-    """A value in the key-value store."""
-
-    value: bytes
-    #: Increases with every write. Pass it as `if_token` to compare and swap.
-    token: int
-
-    @property
-    def text(self) -> str:
-        """The value, decoded as UTF-8."""
-        return self.value.decode()
-
-
-@dataclasses.dataclass(frozen=True)
-class Change:
-    """The new state of a key. `entry` is `None` if the key was deleted or has expired."""
-
-    key: str
-    entry: Entry | None
 
 
 @dataclasses.dataclass(frozen=True)
@@ -47,6 +27,8 @@ class Task:
     #: `pending`, `running`, `done`, `failed`, `held` or `deleted`.
     state: str
     attempts: int
+    #: Of the last attempt that has ended, or 128 plus its signal. `None` if it has neither.
+    exit_status: int | None = None
 
 
 @dataclasses.dataclass(frozen=True)
@@ -69,9 +51,21 @@ class Client:
         self.socket = socket or os.environ.get("HOLDFAST_SOCKET") or find_socket()
         self.timeout = timeout
 
-    def lock(self, name: str, timeout: float | None = None) -> Lock:
-        """Returns a lock that is not yet acquired. Without `timeout`, it waits indefinitely."""
-        return Lock(self.socket, name, timeout, self.timeout)
+    def lock(
+        self,
+        name: str,
+        timeout: float | None = None,
+        *,
+        permits: int = 1,
+        on_lost: Literal["kill", "notify"] = "kill",
+    ) -> Lock:
+        """Returns a lock that is not yet acquired. Without `timeout`, it waits indefinitely.
+
+        Up to `permits` objects can hold it at once, and all must name the same number. `Lock`
+        explains `on_lost`.
+        """
+        options = {"permits": permits, "on_lost": on_lost, "renewals": True}
+        return Lock(self.socket, name, timeout, self.timeout, options)
 
     def whereis(self, name: str) -> Location | None:
         """Returns where a job runs or a lock is held, or `None` if it is nowhere."""
@@ -85,7 +79,7 @@ class Client:
     def get(self, bucket: str, key: str) -> Entry | None:
         """Reads a value from a quorum. Returns `None` if the key does not exist."""
         try:
-            return _entry(self._call("GET", target("kv", bucket, key)))
+            return entry_of(self._call("GET", target("kv", bucket, key)))
         except NotFound:
             return None
 
@@ -97,15 +91,35 @@ class Client:
         *,
         if_token: int | None = None,
         ttl: float | None = None,
+        while_alive: bool = False,
+        while_held: str | None = None,
         fence: int | None = None,
     ) -> Entry:
-        """Writes a value, which expires after `ttl` if that is given.
+        """Writes a value. It can end after `ttl`, with this process, or with a lock or a job's run.
 
         Raises `Conflict` unless the current value has `if_token`, where 0 means that the key does
-        not exist. Also raises it if an earlier write had a higher `fence`.
+        not exist. Also raises it if an earlier write had a higher `fence`. A leader that passes
+        its token as `fence` keeps its value tied to its leadership.
         """
-        condition = {"replace": if_token is None, "if_token": if_token or None}
-        return self._put(bucket, key, value, {**condition, "until": ttl, "fence": fence})
+        data = value.encode() if isinstance(value, str) else value
+        lifetime = _present(pid=os.getpid() if while_alive else None, key=while_held)
+        body = _present(replace=if_token is None, if_token=if_token or None, until=ttl, fence=fence)
+        body.update(_present(base64=base64.b64encode(data).decode(), **{"while": lifetime or None}))
+        outcome = self._call("PUT", target("kv", bucket, key), body)
+        if not outcome["won"]:
+            raise Conflict(f"cannot put '{bucket}/{key}': {outcome['refusal']}")
+        return Entry(data, outcome["entry"]["token"])
+
+    def list(self, bucket: str, prefix: str = "") -> builtins.list[str]:
+        """Returns the sorted keys that have `prefix`. This host may not know the latest writes."""
+        keys: builtins.list[str] = []
+        page: Document = {}
+        with contextlib.suppress(NotFound):
+            while not page or "next" in page:
+                request = target("kv", bucket, prefix=prefix or None, after=page.get("next"))
+                page = self._call("GET", request)
+                keys += (entry["key"] for entry in page["entries"])
+        return keys
 
     def delete(self, bucket: str, key: str, *, if_token: int | None = None) -> bool:
         """Deletes a value, and returns whether it existed.
@@ -117,57 +131,59 @@ class Client:
             raise Conflict(f"cannot delete '{bucket}/{key}': {outcome['refusal']}")
         return bool(outcome["won"])
 
-    def watch(self, bucket: str, prefix: str = "") -> Iterator[Change]:
-        """Yields the current value of each key that has `prefix`, and then every change.
+    @overload
+    def watch(self, bucket: str, prefix: str = "") -> Watch[Change]:
+        ...
 
-        Once it has started, the watch resumes after any interruption. It may then omit values that
-        were overwritten in the meantime, but always arrives at the current state.
+    @overload
+    def watch(self, bucket: str, prefix: str = "", *, states: bool) -> Watch[Change | State]:
+        ...
+
+    def watch(
+        self, bucket: str, prefix: str = "", *, states: bool = False
+    ) -> Watch[Change | State]:
+        """Yields the current value of each key that has `prefix`, and then the changes.
+
+        It can omit a value that was soon overwritten, but always arrives at the current state.
+        With `states`, it also yields a `State` whenever that changes.
         """
-        tokens: dict[str, int] = {}
-        # An index that no agent has issued makes the stream start with the current values.
-        index, has_started = "start:0", False
-        while True:
-            try:
-                with contextlib.closing(Exchange(self.socket, "GET", self.timeout)) as exchange:
-                    exchange.send(target("kv", bucket, watch=1, prefix=prefix or None, since=index))
-                    exchange.set_timeout(None)
-                    has_started = True
-                    for event in exchange.documents(b"data:"):
-                        yield from self._changes(event, tokens, bucket, prefix)
-                        index = event.get("index", index)
-            except TRANSIENT:
-                if not has_started:
-                    raise
-            time.sleep(RETRY_DELAY)
+        stream = Stream(self.socket, self.timeout, bucket, prefix)
+        return Watch(stream, (item for item in stream if states or isinstance(item, Change)))
 
-    @contextlib.contextmanager
     def elect(
-        self, bucket: str, key: str, value: str | bytes, timeout: float | None = None
-    ) -> Iterator[Lock]:
-        """Waits to become the leader, and publishes `value` under `key` until the block ends.
+        self,
+        bucket: str,
+        key: str,
+        value: str | bytes,
+        timeout: float | None = None,
+        *,
+        on_lost: Literal["kill", "notify"] = "kill",
+    ) -> Lock:
+        """Returns the lock `BUCKET/KEY`, whose holder leads and publishes `value` under `key`.
 
-        The leader holds the lock `BUCKET/KEY`, with the errors and guarantees of `Lock`. If the
-        leader dies, its value is deleted.
+        The value is deleted when the leadership ends. `lost` is also set when the host is drained,
+        to ask the leader to resign.
         """
-        with self.lock(f"{bucket}/{key}", timeout) as lock:
-            options = {"replace": True, "fence": lock.token, "while": {"key": lock.name}}
-            entry = self._put(bucket, key, value, options)
-            process_id = os.getpid()
-            try:
-                yield lock
-            finally:
-                # The cluster would delete the value too, but only after the release. A short
-                # timeout keeps the release ahead of the lease deadline.
-                if os.getpid() == process_id and not lock.lost.is_set():
-                    with contextlib.suppress(Error):
-                        Client(self.socket, 0.25).delete(bucket, key, if_token=entry.token)
+        options = {"on_lost": on_lost, "renewals": True, "resigns_on_drain": True}
+        return _Election(self, bucket, key, value, timeout, options)
 
-    def observe(self, bucket: str, key: str) -> Iterator[Entry | None]:
-        """Yields the value of each leader of an election, and `None` when a leader has gone.
+    def observe(self, bucket: str, key: str) -> Watch[Entry | None]:
+        """Yields the value of an election's leader, at first and after each change.
 
-        To read the value of the current leader once, call `get`.
+        It yields `None` if there is no leader, or if this host is cut off and cannot know. To
+        read the value once, call `get`.
         """
-        return (change.entry for change in self.watch(bucket, key) if change.key == key)
+        stream = Stream(self.socket, self.timeout, bucket, key)
+        return Watch(stream, leaders(stream, key))
+
+    def next_number(self, sequence: str, *, agreed: bool = False) -> int:
+        """Allocates the lowest unused number of a sequence.
+
+        An `agreed` sequence needs a quorum. In any other, both sides of a partition can allocate
+        the same number. Raises `Conflict` if the sequence is of the other kind or exhausted.
+        """
+        request = target("sequences", sequence, "next", agreed=1 if agreed else None)
+        return int(self._call("POST", request)["ranges"][0]["first"])
 
     def enqueue(
         self, queue: str, arguments: Sequence[str], *, key: str | None = None, delay: float = 0
@@ -213,45 +229,37 @@ class Client:
     def _call(self, method: str, request: str, body: Document | None = None) -> Document:
         return call(self.socket, method, request, self.timeout, body)
 
-    def _put(self, bucket: str, key: str, value: str | bytes, options: Document) -> Entry:
-        data = value.encode() if isinstance(value, str) else value
-        body = {name: option for name, option in options.items() if option is not None}
-        body["base64"] = base64.b64encode(data).decode()
-        outcome = self._call("PUT", target("kv", bucket, key), body)
-        if not outcome["won"]:
-            raise Conflict(f"cannot put '{bucket}/{key}': {outcome['refusal']}")
-        return Entry(data, outcome["entry"]["token"])
 
-    def _changes(
-        self, event: Document, tokens: dict[str, int], bucket: str, prefix: str
-    ) -> Iterator[Change]:
-        """Updates the tokens of the known keys with an event, and yields what has changed."""
-        kind, key = event.get("kind"), event.get("key")
-        gone: set[str] = set()
-        if key is None:
-            # The current values follow a gap, but the deletions in it are not reported.
-            if kind == "skipped" and tokens:
-                gone = tokens.keys() - self._keys(bucket, prefix)
-        elif kind in ("deleted", "ended"):
-            gone = {key} & tokens.keys()
-        elif kind in ("put", "present") and tokens.get(key) != event["token"]:
-            tokens[key] = event["token"]
-            yield Change(key, _entry(event))
-        for key in sorted(gone):
-            del tokens[key]
-            yield Change(key, None)
+class _Election(Lock):
+    """A lock whose holder publishes a value."""
 
-    def _keys(self, bucket: str, prefix: str) -> set[str]:
-        try:
-            listing = self._call("GET", target("kv", bucket, prefix=prefix or None))
-        except NotFound:
-            return set()
-        return {entry["key"] for entry in listing["entries"]}
+    def __init__(
+        self,
+        client: Client,
+        bucket: str,
+        key: str,
+        value: str | bytes,
+        timeout: float | None,
+        options: Document,
+    ) -> None:
+        super().__init__(client.socket, f"{bucket}/{key}", timeout, client.timeout, options)
+        self._client, self._bucket, self._key, self._value = client, bucket, key, value
+
+    def _did_acquire(self, token: int) -> None:
+        self._client.put(self._bucket, self._key, self._value, while_held=self.name, fence=token)
+
+    def _will_release(self, token: int) -> None:
+        # The cluster would delete the value too, but only after the release. The fence rejects
+        # later writes of this leader, and the timeout keeps the release ahead of the deadline.
+        with contextlib.suppress(Error):
+            call(self._socket, "DELETE", target("kv", self._bucket, self._key, fence=token + 1), 0.25)
 
 
-def _entry(document: Document) -> Entry:
-    return Entry(base64.b64decode(document["base64"]), document["token"])
+def _present(**fields: object) -> Document:
+    return {name: value for name, value in fields.items() if value is not None}
 
 
 def _task(document: Document) -> Task:
-    return Task(document["id"], document["state"], document["attempts"])
+    run = max(document.get("runs") or [{}], key=lambda run: run.get("token", 0))
+    status = 128 + run["signal"] if "signal" in run else run.get("code")
+    return Task(document["id"], document["state"], document["attempts"], status)

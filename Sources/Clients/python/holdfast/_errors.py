@@ -38,7 +38,7 @@ class InvalidRequest(Error):
 
 
 class Busy(Error):
-    """Another process held the lock until the timeout."""
+    """Another process held the lock until the timeout, or the wait was canceled."""
 
 
 class LockLost(Error):

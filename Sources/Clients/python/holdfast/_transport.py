@@ -7,8 +7,9 @@ import json
 import os
 import pathlib
 import socket
+import time
 import urllib.parse
-from typing import Any, Iterator
+from typing import Any, Callable, Iterator
 
 from ._errors import OutcomeUnknown, Unavailable, Unreachable, from_document
 
@@ -56,6 +57,8 @@ class Exchange:
         self._path = path
         self._method = method
         self._buffer = b""
+        self._is_interrupted = False
+        self._silence: tuple[Callable[[], float | None], Callable[[], None]] | None = None
         self._socket = socket.socket(socket.AF_UNIX)
         self._socket.settimeout(timeout)
 
@@ -64,7 +67,7 @@ class Exchange:
         content = b"" if body is None else json.dumps(body).encode()
         head = f"{self._method} {request_target} HTTP/1.0\r\nContent-Length: {len(content)}\r\n\r\n"
         try:
-            self._socket.connect(self._path)
+            self._connect()
         except OSError as error:
             raise Unreachable(
                 f"cannot reach the agent at {self._path}: {error}"
@@ -99,13 +102,34 @@ class Exchange:
     def set_timeout(self, timeout: float | None) -> None:
         self._socket.settimeout(timeout)
 
+    def on_silence(self, patience: Callable[[], float | None], handler: Callable[[], None]) -> None:
+        """Makes a read call `handler` instead of failing, whenever `patience` seconds have passed."""
+        self._silence = patience, handler
+
     def interrupt(self) -> None:
         """Ends the connection, even if a thread reads it or a forked child has inherited it."""
+        self._is_interrupted = True
         with contextlib.suppress(OSError):
             self._socket.shutdown(socket.SHUT_RDWR)
 
     def close(self) -> None:
         self._socket.close()
+
+    def _connect(self) -> None:
+        timeout = self._socket.gettimeout()
+        deadline = time.monotonic() + (timeout or 0)
+        while True:
+            try:
+                self._socket.connect(self._path)
+                break
+            except BlockingIOError:
+                # A socket with a timeout does not wait for room in the agent's backlog.
+                if self._is_interrupted or time.monotonic() >= deadline:
+                    raise
+                time.sleep(0.01)
+        # An earlier interruption had no connection to end.
+        if self._is_interrupted:
+            self.interrupt()
 
     def _read_line(self) -> bytes:
         while b"\n" not in self._buffer:
@@ -117,12 +141,17 @@ class Exchange:
         return line
 
     def _receive(self) -> bytes:
-        try:
-            return self._socket.recv(65536)
-        except ConnectionError:
-            return b""
-        except socket.timeout as error:
-            raise self._interruption("the request timed out") from error
+        while True:
+            try:
+                if self._silence:
+                    self._socket.settimeout(self._silence[0]())
+                return self._socket.recv(65536)
+            except ConnectionError:
+                return b""
+            except socket.timeout as error:
+                if not self._silence:
+                    raise self._interruption("the request timed out") from error
+                self._silence[1]()
 
     def _interruption(self, cause: str) -> Exception:
         kind = Unreachable if self._method == "GET" else OutcomeUnknown

@@ -133,7 +133,7 @@ struct LockAttempt: Equatable, Sendable {
     ///
     /// A process tree holds its lock until it exits.
     var outlivesClient: Bool {
-        self.token != nil && self.request.hold != .processOnly
+        self.token != nil && !self.request.hold.isSingleProcess
             && (self.isConfirmed || !self.request.requiresConfirmation)
     }
 

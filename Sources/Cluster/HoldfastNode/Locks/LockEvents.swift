@@ -27,6 +27,8 @@ package enum LockEvent: Equatable, Sendable {
     ///
     /// It receives `released` or `refused`.
     case releaseRequestedByID(LockID, Key, Nonce)
+    /// The holder has abandoned its work, so its release must end its children (G26).
+    case workAbandoned(Key, Nonce)
     /// The lock must be released when its first process exits.
     ///
     /// Surviving descendants continue without the lock.
@@ -105,6 +107,8 @@ package enum LockUpdate: Equatable, Sendable {
     /// The first process of the tree has exited, and the given surviving process now holds the
     /// lock.
     case heldBySurvivor(Nonce, processID: Int32)
+    /// The guard is about to end the holding, unless the holder releases it first (G28).
+    case warned(ProcessDetachReason)
     /// The process runs inside a holder of the same lock, and shares that holding until its own
     /// process tree has exited (C29).
     case inside(Nonce, Token, Containment)

@@ -41,7 +41,7 @@ extension Locks {
     private func holdingProcess(of key: Key, _ view: View) -> Int32? {
         guard let lock = view.lock(key), lock.permits == 1,
             let nonce = lock.holders.first?.queueEntry.nonce, let holder = self.attempts[nonce],
-            holder.token != nil, holder.request.hold != .processOnly
+            holder.token != nil, !holder.request.hold.isSingleProcess
         else { return nil }
         return holder.survivor ?? holder.request.processID
     }

@@ -29,6 +29,9 @@ extension Locks {
             self.attempts[nonce]?.attachment = .waiting
             if reason == .shuttingDown { return self.refuse(nonce, .shuttingDown, view, &outbox) }
             outbox.setTimer(.lockAttempt(nonce), after: Self.retryDelay)
+        case .warned(let nonce, let reason):
+            guard self.holds(nonce) else { return [] }
+            self.notify(self.attempts[nonce]?.client, .warned(reason), &outbox)
         case .detached(let nonce, let end):
             // The report is about the earlier attachment of an attempt that is attaching again.
             let state = self.attempts[nonce]?.attachment
@@ -93,7 +96,9 @@ extension Locks {
             } else if end != .exited {
                 outbox.logEvent(
                     .lost, key: attempt.request.key, host: self.settings.host, token: attempt.token,
-                    "lock holder \(attempt.request.processID) was stopped because \(end.reason)")
+                    "lock holder \(attempt.request.processID) "
+                        + (attempt.request.hold == .uncontained ? "lost the lock" : "was stopped")
+                        + " because \(end.reason)")
                 self.notifyFinal(nonce, .lost(end), &outbox)
             }
         }
@@ -174,7 +179,7 @@ extension Locks {
             return []
         }
         guard let token = attachment.token else {
-            if attempt.attachment == .attaching, attempt.request.hold != .processOnly,
+            if attempt.attachment == .attaching, !attempt.request.hold.isSingleProcess,
                 self.attempts.nonces(for: attempt.request.key).count > 1
             {
                 // A report that the process is inside a holder may have been lost, so attach again.

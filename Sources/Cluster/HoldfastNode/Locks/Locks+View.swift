@@ -67,13 +67,18 @@ extension Locks {
     ///
     /// This also ends holders that the record no longer contains, because the lock may already
     /// belong to another process (C1).
-    func killHolders(_ key: Key, _ outbox: inout Outbox, where shouldKill: (Token) -> Bool) {
+    func killHolders(
+        _ key: Key, afterWarning: Bool = false, _ outbox: inout Outbox,
+        where shouldKill: (Token) -> Bool
+    ) {
         for nonce in self.attempts.nonces(for: key) {
             // The guard processes requests in order, so the kill follows a pending grant.
             guard let token = self.attempts[nonce]?.tokenAtGuard, shouldKill(token) else {
                 continue
             }
-            outbox.add(.sendToGuard(.attachment(.detach(nonce, kills: true))))
+            outbox.add(
+                .sendToGuard(
+                    .attachment(afterWarning ? .evict(nonce) : .detach(nonce, kills: true))))
         }
     }
 

@@ -45,7 +45,7 @@ struct Locks: Sendable {
             return self.attempts.nonce(ofClient: id).map { self.abandon($0, view, &outbox) } ?? []
         case .releaseRequestedByID(let id, let key, let nonce):
             guard let attempt = self.attempts[nonce], attempt.request.key == key,
-                attempt.request.hold == .processOnly, attempt.client == nil
+                attempt.request.hold.isSingleProcess, attempt.client == nil
             else {
                 let refusal: LockRefusal = self.knowsAttachments ? .notHeld : .guardUnavailable
                 self.notify(id, .refused(refusal), &outbox)
@@ -53,10 +53,16 @@ struct Locks: Sendable {
             }
             self.attempts[nonce]?.client = id
             return self.withdraw(nonce, view, &outbox)
+        case .workAbandoned(let key, let nonce):
+            guard let request = self.attempts[nonce]?.request, request.key == key,
+                request.hold == .processOnly, self.holds(nonce)
+            else { return [] }
+            outbox.add(.sendToGuard(.attachment(.evict(nonce))))
+            return []
         case .endsWithProcess(let key, let nonce):
             return self.endWithProcess(key, nonce, view, &outbox)
         case .breakRequested(let key, let token):
-            self.killHolders(key, &outbox) { $0 == token }
+            self.killHolders(key, afterWarning: true, &outbox) { $0 == token }
             return []
         }
     }
@@ -110,7 +116,10 @@ struct Locks: Sendable {
         _ nonce: Nonce, _ request: LockRequest, for id: LockID, _ outbox: inout Outbox
     ) {
         guard let attempt = self.attempts[nonce], let token = self.token(of: nonce, for: request)
-        else { return self.notify(id, .refused(.notHeld), &outbox) }
+        else {
+            let refusal: LockRefusal = self.knowsAttachments ? .notHeld : .guardUnavailable
+            return self.notify(id, .refused(refusal), &outbox)
+        }
         self.attempts[nonce]?.client = id
         self.notify(id, .held(nonce, token, attempt.containment), &outbox)
     }
@@ -161,7 +170,7 @@ struct Locks: Sendable {
         outbox.add(.sendToGuard(.attachment(.attach(request.attachSpec(as: nonce)))))
         // A single-process lock cannot be reentrant, so it needs a queue entry whatever the guard
         // responds. The grant waits for both the attachment and the queue entry.
-        guard request.hold == .processOnly, !request.requiresCgroup else { return [] }
+        guard request.hold.isSingleProcess, !request.requiresCgroup else { return [] }
         return self.acquire(nonce, view, &outbox)
     }
 

@@ -8,12 +8,14 @@ import HoldfastSessions
 extension Node {
     private static let advanceDelay = Duration.milliseconds(60)
 
+    /// Whether this host is drained, and is not the last resort for locks (C9).
+    var refusesLocks: Bool { !self.acceptsWork(among: self.candidates(for: Placement())) }
+
     var lockView: Locks.View {
         Locks.View(
             session: self.localSessionID, guardHello: self.session.guardLink?.hello,
             mayLaunch: self.mayLaunch,
-            drainedJobs: self.acceptsWork(among: self.candidates(for: Placement()))
-                ? nil : self.runs.processes,
+            drainedJobs: self.refusesLocks ? self.runs.processes : nil,
             local: self.localView)
     }
 

@@ -34,6 +34,8 @@ package struct NodeHealth: Sendable {
     package var unresponsive: Set<HostName> = []
     /// The hosts whose response or heartbeat is overdue by more than half a second (P14).
     package var down: Set<HostName> = []
+    /// Whether this host grants no new locks, because it is drained (C9).
+    package var refusesLocks = false
     /// The distance to the farthest voter that runs jobs (P14).
     package var longestRoundTrip = Duration.zero
     /// Whether the cache has all chosen records (P10).
@@ -88,6 +90,7 @@ extension Node {
             openSession: self.localSessionID)
         health.isMajorityActive = self.isMajorityActive
         health.isCacheComplete = self.isCacheComplete
+        if self.isDrained { health.refusesLocks = self.refusesLocks }
         health.longestRoundTrip = self.longestRoundTrip
         health.knowsPeerLiveness = self.knowsPeerLiveness
         health.knowsClusterTime = self.clock.isEstablished

@@ -85,7 +85,7 @@ struct KVWatchCommand: ParsableCommand {
 
     /// Formats a watch event as lines such as `h1:17  put  billing/leader  #12  "h2"`.
     static func lines(_ event: EntryEventDocument, withBucket: Bool) -> [String] {
-        guard event.kind != .unknown else { return [] }
+        guard ![.unknown, .current, .stale].contains(event.kind) else { return [] }
         guard let key = event.key else {
             return ["\(event.index)  skipped  \(TerminalSanitizer.sanitize(event.reason ?? ""))"]
         }

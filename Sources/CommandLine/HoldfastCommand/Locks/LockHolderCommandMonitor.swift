@@ -249,7 +249,7 @@ final class LockHolderCommandMonitor {
             case .granted, .notAcquired: break
             case .update(let document):
                 switch document.state {
-                case .queued, .expiring: break
+                case .queued, .renewed, .expiring: break
                 case .unknown: self.loss = document.error ?? self.loss
                 case .held: self.survivor = document.pid
                 case .lost, .refused, .released, .inside:

@@ -41,7 +41,7 @@ extension GuardLoop {
             if let enclosingToken {
                 let event = ProcessAttachmentEvent.insideHolder(slot: slot, enclosingToken)
                 self.perform(self.machine.receive(.attachment(event), at: Clocks.read()))
-            } else if cgroup == nil, spec.mode != .processOnly {
+            } else if cgroup == nil, !spec.mode.isSingleProcess {
                 self.excludeGroup(of: spec)
             }
         }
@@ -54,8 +54,8 @@ extension GuardLoop {
                 attachment: SupervisedProcessTree.Attachment(
                     nonce: spec.attachment, mode: spec.mode))
             child.isGroupLeader =
-                spec.mode != .processOnly && CurrentProcess.isProcessGroupLeader(spec.processID)
-            if cgroup == nil { try self.attachedTrees.prepare() }
+                !spec.mode.isSingleProcess && CurrentProcess.isProcessGroupLeader(spec.processID)
+            if cgroup == nil, spec.mode != .uncontained { try self.attachedTrees.prepare() }
             while self.children.count <= slot { self.children.append(nil) }
             self.children[slot] = child
             do {
@@ -100,6 +100,8 @@ extension GuardLoop {
         guard var child = self.child(slot), let attachment = child.attachment else {
             return .grantFailed(slot: slot, .staleToken)
         }
+        // Neither the guard nor its sentinel ever stops such a holder (G29).
+        guard attachment.mode != .uncontained else { return .granted(slot: slot, .group) }
         let isShared = attachment.mode == .processOnly && child.cgroup.group != nil
         defer {
             let isDenied = self.child(slot)?.attachment?.isHeld == false

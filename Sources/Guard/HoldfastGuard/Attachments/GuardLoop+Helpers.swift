@@ -73,7 +73,7 @@ extension GuardLoop {
                 existing.attachment?.isHeld == false, self.strategy.containment == .cgroup
             else { return nil }
             return existing.processID
-        case .detach: return nil
+        case .detach, .evict: return nil
         }
     }
 
@@ -303,9 +303,10 @@ extension GuardLoop {
             guard (try? ProcStat.openPidFD(processID, startTicks: spec.startTicks)) != nil,
                 !ProcStat.hasExited(pidfd)
             else { return _ = reply(.processGone) }
-            if spec.mode != .processOnly { enclosingToken = self.enclosingToken(of: spec) ?? 0 }
+            if !spec.mode.isSingleProcess { enclosingToken = self.enclosingToken(of: spec) ?? 0 }
             isShared = spec.mode == .processOnly
-            shouldMove = spec.mode != .treeAfterGrant && self.strategy.containment == .cgroup
+            shouldMove =
+                (isShared || spec.mode == .treeImmediately) && self.strategy.containment == .cgroup
         }
         guard shouldMove, !ProcStat.hasExited(pidfd) else { return _ = reply(.notMoved) }
         let groups = self.lockCgroups
@@ -337,7 +338,8 @@ extension GuardLoop {
         let exact = ByteEqualString(spec.key)
         for case (let slot, let child?) in self.children.enumerated() {
             guard let holding = self.machine.holding(in: slot),
-                child.attachment?.mode != .processOnly, ByteEqualString(child.name.key) == exact
+                child.attachment?.mode.isSingleProcess != true,
+                ByteEqualString(child.name.key) == exact
             else { continue }
             let isInside =
                 child.isAttachedWithoutCgroup

@@ -67,7 +67,7 @@ extension ProcessAttachmentRequest {
     var nonce: Nonce {
         switch self {
         case .attach(let spec): spec.attachment
-        case .grant(let nonce, _, _), .detach(let nonce, _): nonce
+        case .grant(let nonce, _, _), .detach(let nonce, _), .evict(let nonce): nonce
         }
     }
 }

@@ -241,6 +241,7 @@ extension SupervisedProcessTree {
         }
         self.isGroupLeader = saved.isGroupLeader
         self.attachment = Attachment(
-            nonce: attachment, mode: saved.mode ?? .processOnly, isHeld: run.name.token > 0)
+            nonce: attachment, mode: saved.mode ?? .processOnly,
+            isHeld: run.name.token > 0 && saved.mode != .uncontained)
     }
 }

@@ -91,7 +91,9 @@ extension ByteWriter {
         self.write(attachment.hasExited)
         self.write(attachment.stage.rawValue)
         self.write(attachment.containment.rawValue)
-        self.write(attachment.hasPassedSoftDeadline)
+        self.write(attachment.mayBeWarned)
+        self.write(attachment.warnedUntil != nil)
+        if let until = attachment.warnedUntil { try self.deadline(until) }
         self.write(attachment.isKillingChildren)
     }
 

@@ -23,6 +23,9 @@ extension ByteWriter {
             self.write(UInt8(3))
             self.write(attachment)
             self.write(kills)
+        case .evict(let attachment):
+            self.write(UInt8(4))
+            self.write(attachment)
         }
     }
 
@@ -57,6 +60,10 @@ extension ByteWriter {
             self.write(UInt8(7))
             self.write(attachment)
             self.write(detachReason.rawValue)
+        case .warned(let attachment, let reason):
+            self.write(UInt8(9))
+            self.write(attachment)
+            self.write(reason.rawValue)
         case .inside(let attachment, let token):
             self.write(UInt8(8))
             self.write(attachment)
@@ -71,6 +78,7 @@ extension ByteReader {
         case 1: .attach(try self.attachSpec())
         case 2: .grant(try self.identifier(), epoch: try self.integer(), try self.integer())
         case 3: .detach(try self.identifier(), kills: try self.bool())
+        case 4: .evict(try self.identifier())
         case let opcode: throw GuardFrameError.unknownOpcode(opcode)
         }
     }
@@ -104,6 +112,7 @@ extension ByteReader {
         case 6: .denied(try self.identifier(), try self.value(.reason))
         case 7: .detached(try self.identifier(), try self.value(.cause))
         case 8: .inside(try self.identifier(), try self.integer())
+        case 9: .warned(try self.identifier(), try self.value(.cause))
         case let opcode: throw GuardFrameError.unknownOpcode(opcode)
         }
     }

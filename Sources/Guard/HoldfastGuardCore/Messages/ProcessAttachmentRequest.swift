@@ -21,9 +21,13 @@ package enum ProcessAttachmentRequest: Hashable, Sendable {
     ///
     /// If the attachment holds its lock and `kills` is `true`, its processes are killed first.
     /// Otherwise they keep running. Pass `false` if the process releases the lock itself or was
-    /// never notified of the grant. If the lease has passed its soft deadline during a `processOnly`
-    /// holding, only the process itself keeps running (G26).
+    /// never notified of the grant. If a `processOnly` holder may have been warned,
+    /// only the process itself keeps running (G26).
     case detach(Nonce, kills: Bool)
+    /// Kills a lock holder, after a warning if it can release the lock itself (G28).
+    ///
+    /// The response is `detached`, which a `warned` report may precede.
+    case evict(Nonce)
 }
 
 /// The guard's report to the agent about an attachment.
@@ -45,6 +49,8 @@ package enum ProcessAttachmentReport: Hashable, Sendable {
     case granted(Nonce, Containment)
     /// The grant was rejected, and the attachment keeps waiting.
     case denied(Nonce, GuardRefusalReason)
+    /// The guard is about to end the holding, unless the holder releases it first (G28).
+    case warned(Nonce, ProcessDetachReason)
     /// The attachment is gone.
     ///
     /// None of its processes holds the lock under this guard, now or later (C8).
@@ -66,6 +72,11 @@ package enum ProcessAttachmentMode: UInt8, Hashable, Sendable, CaseIterable {
     ///
     /// If the process exits while it holds the lock, those descendants are killed.
     case processOnly = 3
+    /// Covers no process. The guard only watches for the exit of the holder, and never stops it (G29).
+    case uncontained = 4
+
+    /// Whether only the process itself holds the lock, and can release it while it keeps running.
+    package var isSingleProcess: Bool { self == .processOnly || self == .uncontained }
 }
 
 /// Identifies the process to attach for a lock, and specifies how to stop it at a deadline.

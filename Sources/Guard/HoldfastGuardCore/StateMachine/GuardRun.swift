@@ -107,11 +107,11 @@ struct GuardRun: Hashable, Sendable {
     }
 
     /// Whether the run is verified to be frozen or halted, or is an attachment that still waits for
-    /// its lock (G3).
+    /// its lock or is never stopped (G3, G29).
     var isQuiescent: Bool {
         switch self.freezeState {
         case .frozen, .halted: true
-        case .running, .freezing: self.isWaitingAttachment
+        case .running, .freezing: self.isWaitingAttachment || self.isUncontained
         }
     }
 

@@ -37,6 +37,7 @@ extension GuardStateMachine {
         case .grant(let attachment, let epoch, let token):
             self.grant(attachment, epoch, token, at: now)
         case .detach(let attachment, let kills): self.detach(attachment, kills: kills, at: now)
+        case .evict(let attachment): self.evict(attachment, at: now)
         }
     }
 
@@ -74,7 +75,7 @@ extension GuardStateMachine {
             guard let info = self.run(in: slot)?.attachment else { return [] }
             self.runs[slot]?.attachment?.hasExited = true
             if isEmpty { return self.handleEmptied(slot, at: now) }
-            guard info.mode == .processOnly else { return [] }
+            guard info.mode.isSingleProcess else { return [] }
             return info.stage.isWaiting
                 ? self.handleEmptied(slot, at: now) : self.kill(slot, .natural)
         case .survivorFound(let slot, let processID):
@@ -172,10 +173,12 @@ extension GuardStateMachine {
         else {
             return [.report(.attachment(.detached(attachment, .unknown)))]
         }
-        guard info.stage.isWaiting || !kills else { return self.kill(slot, .stopped) }
+        guard info.stage.isWaiting || !kills else {
+            return self.kill(slot, .stopped) + self.completeTransitions(at: now)
+        }
         // A kill may not have reached all processes yet.
         guard self.runs[slot]?.stopState != .killed else { return [] }
-        let mayBeWarned = info.hasPassedSoftDeadline || !self.mayStartProcess(at: now)
+        let mayBeWarned = info.mayBeWarned || !self.mayStartProcess(at: now)
         if info.mode == .processOnly, !info.stage.isWaiting, mayBeWarned {
             self.runs[slot]?.attachment?.isKillingChildren = true
             // A holder that keeps starting children has not stopped its work, so it is killed too.
@@ -188,6 +191,48 @@ extension GuardStateMachine {
         // Renewals do not postpone the kernel timer after the last holder is gone, so the timer may
         // have to be disarmed (G4).
         return self.removeAttachment(slot, .requested) + self.completeTransitions(at: now)
+    }
+
+    // MARK: Warnings (G28)
+
+    /// The time that a warned holder has to release its lock.
+    private static let warningPeriod = Duration.seconds(1)
+
+    private mutating func evict(_ attachment: Nonce, at now: ClockReading) -> [GuardEffect] {
+        guard let slot = self.slotsByNonce[attachment],
+            let effects = self.warnHolder(slot, .stopped, at: now)
+        else { return self.detach(attachment, kills: true, at: now) }
+        return effects
+    }
+
+    /// Warns a single-process holder that the guard is about to kill it or to stop it.
+    ///
+    /// - Returns: `nil` if the slot has no such holder, or if its time is up.
+    mutating func warnHolder(_ slot: Int, _ cause: RunExit.Cause, at now: ClockReading)
+        -> [GuardEffect]?
+    {
+        guard let run = self.run(in: slot), let info = run.attachment, info.stage == .held,
+            info.mode.isSingleProcess, run.stopState == .notRequested, !run.isWarningOver(at: now)
+        else { return nil }
+        self.runs[slot]?.recordCause(cause)
+        guard info.warnedUntil == nil else { return [] }
+        self.runs[slot]?.attachment?.warnedUntil = now.advanced(by: Self.warningPeriod)
+        self.runs[slot]?.attachment?.mayBeWarned = true
+        return [
+            .report(
+                .attachment(.warned(info.nonce, cause == .stopped ? .requested : .guardShutdown)))
+        ]
+    }
+
+    /// Kills or stops the holders that have not released their locks after a warning.
+    mutating func endDueWarnings(at now: ClockReading) -> [GuardEffect] {
+        var effects: [GuardEffect] = []
+        for slot in self.runs.indices where self.runs[slot]?.isWarningOver(at: now) == true {
+            effects +=
+                self.runs[slot]?.cause == .guardShutdown
+                ? self.startStopSequence(slot, .guardShutdown, at: now) : self.kill(slot, .stopped)
+        }
+        return effects
     }
 
     /// Frees the slot of an attachment.
@@ -245,10 +290,12 @@ struct ProcessAttachmentState: Hashable, Sendable {
     var hasExited = false
     var stage = Stage.attaching
     var containment = Containment.group
-    /// Whether a renewal came after the soft deadline during this holding.
+    /// Whether the holder may have been told to abandon its work.
     ///
-    /// The holder may then have been told to abandon its work.
-    var hasPassedSoftDeadline = false
+    /// That is so after a warning, or if a renewal came after the soft deadline during this holding.
+    var mayBeWarned = false
+    /// When the guard acts on its warning, or `nil` if it has sent none (G28).
+    var warnedUntil: ClockReading?
     /// Whether the holder has released its lock, which it keeps until its children are gone (G26).
     var isKillingChildren = false
 }
@@ -265,6 +312,19 @@ extension GuardRun {
     /// Whether this is an attachment that still waits for its lock, so that no deadline applies to
     /// it.
     var isWaitingAttachment: Bool { self.attachment?.stage.isWaiting ?? false }
+
+    /// Whether this is a lock holder or waiter that the guard never stops (G29).
+    var isUncontained: Bool { self.attachment?.mode == .uncontained }
+
+    /// When the guard must act on its warning, or `nil` if no warning is pending (G28).
+    var warningDeadline: ClockReading? {
+        self.stopState == .notRequested ? self.attachment?.warnedUntil : nil
+    }
+
+    func isWarningOver(at now: ClockReading) -> Bool {
+        guard let deadline = self.warningDeadline else { return false }
+        return now.hasReached(deadline)
+    }
 
     /// The reason to report when the attachment's processes have exited.
     var detachReason: ProcessDetachReason {

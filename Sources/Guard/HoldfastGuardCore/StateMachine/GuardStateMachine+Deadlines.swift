@@ -27,8 +27,9 @@ extension GuardStateMachine {
                 perform(effect, slot)
                 acted = true
             }
-            // The `enforced` event ends the freeze.
+            // The `enforced` event ends the freeze and the warning.
             if self.runs[slot]?.isTrialFreezeDue(at: now) == true { acted = true }
+            if self.runs[slot]?.isWarningOver(at: now) == true { acted = true }
         }
         if case .awaitingAcknowledgment(let until) = self.shutdownState, now.hasReached(until) {
             acted = true
@@ -110,6 +111,7 @@ extension GuardStateMachine {
             consider(due.grace)
             consider(due.freezeLimit)
             consider(self.runs[slot]?.trialFreeze?.until)
+            consider(self.runs[slot]?.warningDeadline)
         }
         return shortestNanoseconds.map { wait in .nanoseconds(wait) }
     }
@@ -153,7 +155,9 @@ extension GuardRun {
     fileprivate mutating func popDueEffect(
         _ passed: PassedLeaseDeadline, isShuttingDown: Bool, at now: ClockReading
     ) -> LeaseDeadlineEffect? {
-        guard self.stopState != .killed, !self.isWaitingAttachment else { return nil }
+        guard self.stopState != .killed, !self.isWaitingAttachment, !self.isUncontained else {
+            return nil
+        }
         switch passed {
         case .hard: return self.handleHardDeadline(isShuttingDown: isShuttingDown, at: now)
         case .soft(let hard):

@@ -49,7 +49,7 @@ extension GuardStateMachine {
         {
             if !self.mayStartProcess(at: now) {
                 for slot in self.runs.indices where self.runs[slot]?.isWaitingAttachment == false {
-                    self.runs[slot]?.attachment?.hasPassedSoftDeadline = true
+                    self.runs[slot]?.attachment?.mayBeWarned = true
                 }
             }
             // mutant g2WithinBudget: requested
@@ -203,7 +203,8 @@ extension GuardStateMachine {
         guard run.trialFreeze == nil else {
             return self.endTrialFreeze(slot, at: now) + self.startStopSequence(slot, cause, at: now)
         }
-        guard run.freezeState == .running else { return self.kill(slot, cause) }
+        if let effects = self.warnHolder(slot, cause, at: now) { return effects }
+        guard run.freezeState == .running, !run.isUncontained else { return self.kill(slot, cause) }
         self.runs[slot]?.recordCause(cause)
         self.runs[slot]?.stopState = .grace(until: now.advanced(by: run.stopGrace))
         // The agent knows of the stops that it has requested, and of a shutdown.
@@ -223,6 +224,10 @@ extension GuardStateMachine {
     mutating func kill(_ slot: Int, _ cause: RunExit.Cause) -> [GuardEffect] {
         guard let run = self.run(in: slot), run.stopState != .killed else { return [] }
         self.runs[slot]?.recordCause(cause)
+        // The process keeps running, and only its holding ends (G29).
+        if run.isUncontained, let reason = self.runs[slot]?.detachReason {
+            return self.removeAttachment(slot, reason)
+        }
         self.runs[slot]?.stopState = .killed
         return [.kill(slot: slot)]
     }

@@ -96,7 +96,7 @@ final class RecordingLockClient {
         let now = Self.now()
         switch document.state {
         case .unknown: preconditionFailure("the agent has the version of this client")
-        case .expiring: return true
+        case .renewed, .expiring: return true
         case .queued:
             if self.queuePosition == nil {
                 recorder.complete(self.joinOperation, .joined(nil), at: now)

@@ -9,9 +9,12 @@ import Testing
 /// keeps running afterwards, so that its exit cannot release a lock.
 ///
 /// - `count NAME FILE` locks ten times in each of two threads, and logs the tokens to the file.
-/// - `hold NAME SECONDS FILE [child]` prints `held TOKEN`, and holds the lock until the file exists
-///   or the lock is lost. It then prints `released` or `lost`.
-/// - `values`, `watch`, `lead VALUE FILE`, `observe`, `task ARGUMENT` and `job` use the other
+/// - `hold NAME SECONDS FILE [OPTION]` prints `held TOKEN`, and holds the lock until the file exists
+///   or the lock is lost. It then prints `released` or `lost`. With `child` it starts a process, with
+///   `permits` the lock has two, and with `lead` it resigns at a drain. With `notify` it is never
+///   killed, and with `notify-deaf` it also never releases a lost lock.
+/// - `states` prints the values under `s/`, and the states of their watch.
+/// - `values`, `basics`, `watch`, `lead VALUE FILE`, `observe`, `task ARGUMENT` and `job` use the other
 ///   functions of a client.
 struct ClientConformance {
     /// A running actor.
@@ -63,7 +66,7 @@ struct ClientConformance {
         try Cluster.run(options) { cluster in
             let access = """
                 {others: nothing, grants: [{user: bin, locks: [service]}, {user: nobody, \
-                buckets: {app: write}, queues: [tasks], locks: [app/*]}]}
+                buckets: {app: write}, queues: [tasks], sequences: [orders], locks: [app/*]}]}
                 """
             for host in cluster.hosts { try host.configure("access", access) }
             try cluster.start()
@@ -72,6 +75,9 @@ struct ClientConformance {
             try suite.refusals()
             try suite.agentRestart()
             try suite.childProcess()
+            try suite.semaphore()
+            try suite.warnings()
+            try suite.forwardedSocket()
             if Privileges.canCreatePIDNamespaces { try suite.container() }
             if !onlyLocks {
                 try suite.values()
@@ -80,6 +86,7 @@ struct ClientConformance {
             }
             try suite.laterAgent(onlyLocks: onlyLocks)
             if options.isNetworked { try suite.partition() }
+            try suite.silentAgent()
         }
     }
 
@@ -162,6 +169,7 @@ struct ClientConformance {
         let second = try self.start("hold app/child 60 STOP child", at: 1)
         let victim = try second.number(after: "child")
         try self.cluster.expectCommand("holdfast lock app/child --break")
+        try second.wait(for: "lost")
         try self.start("hold app/child 60 STOP").wait(for: "held")
         #expect(ProcessTable.isAlive(survivor) && !ProcessTable.isAlive(victim))
     }
@@ -172,7 +180,47 @@ struct ClientConformance {
         try holder.wait(for: "held")
         try self.start("hold app/inside 0 STOP", at: 1).wait(for: "error Busy")
         try self.cluster.expectCommand("holdfast lock app/inside --break")
-        #expect(holder.process.waitForExit(60) != nil)
+        try holder.wait(for: "lost")
+    }
+
+    private func semaphore() throws {
+        let holders = try (0..<2).map { try self.start("hold app/pool 60 STOP permits", at: $0) }
+        for holder in holders { try holder.wait(for: "held") }
+        try self.start("hold app/pool 0 STOP permits").wait(for: "error Busy")
+        for holder in holders { try holder.stop() }
+    }
+
+    /// Breaks the lock of a holder that is never killed, and drains the host of a leader.
+    private func warnings() throws {
+        let deaf = try self.start("hold app/deaf 60 STOP notify-deaf", at: 1)
+        try deaf.wait(for: "held")
+        #expect(!TestFile.read("/proc/\(deaf.process.processID)/cgroup").contains("holdfast-lock"))
+        try self.cluster.expectCommand("holdfast lock app/deaf --break")
+        try deaf.wait(for: "lost")
+        let leader = try self.start("hold app/deaf 60 STOP lead", at: 2)
+        try leader.wait(for: "held")
+        try self.cluster.expectCommand("holdfast drain h3")
+        #expect(try leader.wait(for: "error LockLost").contains("draining"))
+        try self.cluster.expectCommand("holdfast undrain h3")
+        #expect(deaf.process.isAlive && leader.process.isAlive)
+    }
+
+    private func forwardedSocket() throws {
+        let refusal = try self.proxied("forwards").start("hold app/forwarded 60 STOP")
+        #expect(try refusal.wait(for: "error Conflict").contains("SSH tunnel"))
+    }
+
+    /// Stops an agent, which its clients must notice by themselves.
+    private func silentAgent() throws {
+        let holder = try self.start("hold app/silent 60 STOP notify", at: 1)
+        let token = try holder.number(after: "held")
+        let waiter = try self.start("hold app/silent 200 STOP")
+        try self.waitForWaiter(of: "app/silent")
+        self.cluster.hosts[1].agent?.signal(SIGSTOP)
+        defer { self.cluster.hosts[1].agent?.signal(SIGCONT) }
+        #expect(try waiter.number(after: "held") > token)
+        #expect(holder.lines.contains("lost"), "the holder did not stop before the lock passed on")
+        try holder.wait(for: "error LockLost")
     }
 
     private func values() throws {
@@ -180,6 +228,13 @@ struct ClientConformance {
         try actor.wait(for: "end")
         #expect(
             actor.lines == Array(repeating: "conflict", count: 4) + ["deleted True False", "end"])
+
+        let basics = try self.start("basics")
+        try basics.wait(for: "end")
+        #expect(basics.lines == ["b/1 b/2", "1 2", "end"])
+        basics.process.kill()
+        try self.cluster.retryUntilSuccess("! holdfast kv get b/2 --bucket app")
+        try self.cluster.expectCommand("holdfast kv get b/1 --bucket app")
 
         func change(_ words: String) throws {
             try self.cluster.expectCommand("holdfast kv \(words) --bucket app")
@@ -201,6 +256,7 @@ struct ClientConformance {
 
     private func election() throws {
         let observer = try self.start("observe", at: 2)
+        try observer.wait(for: "leader=gone")
         let first = try self.start("lead first STOP")
         try observer.wait(for: "leader=first")
         let second = try self.start("lead second STOP", at: 1)
@@ -224,19 +280,24 @@ struct ClientConformance {
               service: {command: \(self.command + ["job"]), ready: notify}
             """, to: directory + "/jobs.yaml")
         try self.cluster.expectCommand("holdfast apply jobs.yaml")
-        try self.start("task $(id)").wait(for: "done failed")
+        try self.start("task $(id)").wait(for: "done 0 failed 1")
         #expect(TestFile.read(directory + "/ran") == "$(id)\n\n")
         let token = try #require(self.cluster.waitUntilRunning("service", within: 60).token)
         try self.cluster.retryUntilSuccess("holdfast logs service | grep 'found \(token)$'")
     }
 
-    /// Repeats some steps through a proxy that adds unknown fields and updates to the responses.
-    private func laterAgent(onlyLocks: Bool) throws {
+    /// Returns a suite whose actors use a proxy, in one of the modes of `later-agent`.
+    private func proxied(_ mode: String) -> ClientConformance {
         let directory = self.cluster.scratch.path + "/proxies"
         mkdir(directory, 0o777)
         chmod(directory, 0o777)
-        let proxy = ["/usr/bin/env", "TMPDIR=\(directory)", TestPrograms.laterAgent, "fields"]
-        let suite = ClientConformance(cluster: self.cluster, command: proxy + self.command)
+        let proxy = ["/usr/bin/env", "TMPDIR=\(directory)", TestPrograms.laterAgent, mode]
+        return ClientConformance(cluster: self.cluster, command: proxy + self.command)
+    }
+
+    /// Repeats some steps through a proxy that adds unknown fields and updates to the responses.
+    private func laterAgent(onlyLocks: Bool) throws {
+        let suite = self.proxied("fields")
         let holder = try suite.start("hold app/later 60 STOP")
         let token = try holder.number(after: "held")
         try suite.start("hold app/later 0 STOP").wait(for: "error Busy")
@@ -247,7 +308,7 @@ struct ClientConformance {
         let watcher = try suite.start("watch")
         try self.cluster.expectCommand("holdfast kv put w/later 1 --bucket app")
         try watcher.wait(for: "w/later=1")
-        try suite.start("task $(id)").wait(for: "done failed")
+        try suite.start("task $(id)").wait(for: "done 0 failed 1")
     }
 
     private func partition() throws {
@@ -255,10 +316,31 @@ struct ClientConformance {
         let token = try holder.number(after: "held")
         let waiter = try self.start("hold app/partition 200 STOP")
         try self.waitForWaiter(of: "app/partition")
+        let finisher = try self.start("hold app/finished 60 STOP", at: 2)
+        let deaf = try self.start("hold app/server 60 STOP notify-deaf", at: 2)
+        for actor in [finisher, deaf] { try actor.wait(for: "held") }
+        try self.cluster.expectCommand("holdfast kv put s/a 1 --bucket app")
+        try self.cluster.retryUntilSuccess(
+            "holdfast kv get s/a --bucket app --stale --socket \(self.cluster.hosts[2].socket)")
+        let watcher = try self.start("states", at: 2)
+        try watcher.wait(for: "current")
         try self.cluster.network.isolate([self.cluster.hosts[2].name])
+        try finisher.stop()
         #expect(try waiter.number(after: "held") > token)
         #expect(holder.lines.contains("lost"), "the holder was not told before the lock passed on")
         try holder.wait(for: "error LockLost")
         #expect(holder.process.isAlive, "a holder that releases in time must survive")
+        try finisher.wait(for: "released")
+        try self.start("hold app/server 60 STOP").wait(for: "held")
+        #expect(deaf.lines.contains("lost") && deaf.process.isAlive)
+        try watcher.wait(for: "stale")
+        try self.cluster.expectCommand("holdfast kv put s/a 2 --replace --bucket app")
+        try self.cluster.network.heal()
+        try MonotonicClock.wait(60, until: "the watch to be current again") {
+            watcher.lines.last == "current"
+        }
+        #expect(watcher.lines.prefix(3) == ["s/a=1", "current", "stale"])
+        #expect(watcher.lines.dropLast().contains("s/a=2"), "\(watcher.lines)")
+        try self.cluster.waitUntilServing()
     }
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"strings"
 	"sync"
 	"time"
 
@@ -32,6 +33,7 @@ func check(err error) {
 	for name, kind := range map[string]error{
 		"Busy": holdfast.ErrBusy, "LockLost": holdfast.ErrLockLost,
 		"PermissionDenied": holdfast.ErrPermissionDenied, "Unreachable": holdfast.ErrUnreachable,
+		"Conflict": holdfast.ErrConflict,
 	} {
 		if errors.Is(err, kind) {
 			fmt.Println("error", name, err)
@@ -77,21 +79,36 @@ func count(name, trace string) {
 	group.Wait()
 }
 
-func hold(name, seconds, stopFile string, hasChild bool) {
+func hold(name, seconds, stopFile, option string) {
+	if option == "lead" {
+		term := must(client.Election("app", strings.TrimPrefix(name, "app/")).Campaign(ctx, nil))
+		work(term.Context(), term.Token(), stopFile)
+		check(term.Resign())
+		return
+	}
+	var options []holdfast.LockOption
+	if option == "permits" {
+		options = append(options, holdfast.WithPermits(2))
+	} else if strings.HasPrefix(option, "notify") {
+		options = append(options, holdfast.NotifyOnLost())
+	}
 	var lock *holdfast.Lock
 	if seconds == "0" {
-		lock = must(client.TryLock(ctx, name))
+		lock = must(client.TryLock(ctx, name, options...))
 	} else {
 		wait, cancel := context.WithTimeout(ctx, must(time.ParseDuration(seconds+"s")))
-		lock = must(client.Lock(wait, name))
+		lock = must(client.Lock(wait, name, options...))
 		cancel()
 	}
-	if hasChild {
+	if option == "child" {
 		child := exec.Command("sleep", "300")
 		check(child.Start())
 		fmt.Println("child", child.Process.Pid)
 	}
 	work(lock.Context(), lock.Token(), stopFile)
+	if option == "notify-deaf" {
+		time.Sleep(300 * time.Second)
+	}
 	check(lock.Unlock())
 	fmt.Println("released")
 }
@@ -137,7 +154,8 @@ func task(argument string) {
 		panic(again)
 	}
 	empty := must(client.Enqueue(ctx, "tasks", holdfast.TaskRequest{}))
-	fmt.Println(must(client.Wait(ctx, "tasks", first.ID)).State, must(client.Wait(ctx, "tasks", empty.ID)).State)
+	good, bad := must(client.Wait(ctx, "tasks", first.ID)), must(client.Wait(ctx, "tasks", empty.ID))
+	fmt.Println(good.State, good.ExitStatus, bad.State, bad.ExitStatus)
 }
 
 func job() {
@@ -157,13 +175,23 @@ func main() {
 	case "count":
 		count(words[0], words[1])
 	case "hold":
-		hold(words[0], words[1], words[2], len(words) > 3)
+		hold(words[0], words[1], words[2], strings.Join(words[3:], ""))
 	case "values":
 		values()
+	case "basics":
+		must(client.Put(ctx, "app", "b/1", nil))
+		must(client.Put(ctx, "app", "b/2", nil, holdfast.WhileAlive()))
+		fmt.Println(strings.Join(must(client.List(ctx, "app", "b/")), " "))
+		fmt.Println(must(client.NextNumber(ctx, "orders", true)), must(client.NextNumber(ctx, "orders", true)))
+	case "states":
+		check(client.Watch(ctx, "app", "s/", show, holdfast.OnState(func(isCurrent bool) {
+			fmt.Println(map[bool]string{true: "current", false: "stale"}[isCurrent])
+		})))
 	case "watch":
 		check(client.Watch(ctx, "app", "w/", show))
 	case "lead":
-		term := must(election.Campaign(ctx, []byte(words[0])))
+		term := must(election.Campaign(ctx, []byte("starting")))
+		must(client.Put(ctx, "app", "leader", []byte(words[0]), holdfast.WithFence(term.Token())))
 		work(term.Context(), term.Token(), words[1])
 		check(term.Resign())
 	case "observe":

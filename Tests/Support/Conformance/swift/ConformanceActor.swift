@@ -9,17 +9,24 @@ enum ConformanceActor {
     static func main() async throws {
         let words = Array(CommandLine.arguments.dropFirst(2))
         do {
-            if CommandLine.arguments[1] == "count" {
-                try await Self.count(words[0], trace: words[1])
-            } else {
+            switch CommandLine.arguments[1] {
+            case "count": try await Self.count(words[0], trace: words[1])
+            case "states":
+                for try await change in try await Self.client.watch(
+                    prefix: "s/", in: "app", withState: true)
+                where change.kind != .skipped {
+                    Self.say(
+                        change.key.map { "\($0)=\(change.text ?? "gone")" } ?? "\(change.kind)")
+                }
+            default:
                 try await Self.hold(
                     words[0], wait: .seconds(Double(words[1]) ?? 0), stopFile: words[2],
-                    hasChild: words.count > 3)
+                    option: words.dropFirst(3).first)
             }
         } catch let error as HoldfastError {
             let names: [HoldfastError.Code: String] = [
                 .busy: "Busy", .lockLost: "LockLost", .notPermitted: "PermissionDenied",
-                .unreachable: "Unreachable",
+                .unreachable: "Unreachable", .conflict: "Conflict",
             ]
             Self.say("error \(names[error.code] ?? "\(error.code)") \(error.cause) \(error.hint)")
         }
@@ -47,11 +54,15 @@ enum ConformanceActor {
         try await other
     }
 
-    private static func hold(_ name: String, wait: Duration, stopFile: String, hasChild: Bool)
+    private static func hold(_ name: String, wait: Duration, stopFile: String, option: String?)
         async throws
     {
-        try await Self.client.withLock(name, wait: wait) { token in
-            if hasChild {
+        try await Self.client.withLock(
+            name, permits: option == "permits" ? 2 : 1, wait: wait,
+            onLost: option?.hasPrefix("notify") == true ? .notify : .kill,
+            resignsOnDrain: option == "lead"
+        ) { token in
+            if option == "child" {
                 var child: pid_t = 0
                 posix_spawn(
                     &child, "/bin/sleep", nil, nil, [strdup("sleep"), strdup("300"), nil], nil)
@@ -60,7 +71,11 @@ enum ConformanceActor {
             Self.say("held \(token)")
             while access(stopFile, F_OK) != 0 {
                 guard (try? await Task.sleep(for: .milliseconds(20))) != nil else {
-                    return Self.say("lost")
+                    Self.say("lost")
+                    if option == "notify-deaf" {
+                        await Task { try? await Task.sleep(for: .seconds(300)) }.value
+                    }
+                    return
                 }
             }
         }

@@ -43,6 +43,8 @@ package enum FaultProfile: String, CaseIterable, Sendable {
     case clocks
     /// Most hosts are drained and one is off, while jobs with dependencies and tasks are due.
     case drains
+    /// The faults of `locks`, while some holders are never killed, and an operator breaks locks.
+    case servers
     /// Partitions, with kills that take effect too late.
     ///
     /// This breaks an assumption, so violations are expected.
@@ -67,6 +69,10 @@ package enum FaultProfile: String, CaseIterable, Sendable {
             settings.entryRequestFraction = 0.8
             return settings
         case .locks: return Self.short(seed, keys: 1, Self.locks(_:))
+        case .servers:
+            var settings = Self.short(seed, keys: 1, Self.locks(_:))
+            settings.hasServers = true
+            return settings
         case .queues:
             var settings = Self.short(seed, keys: 1, Self.queues(_:))
             settings.hasQueues = true

@@ -66,6 +66,7 @@ struct SimulatedHost: Sendable {
     /// The lock request nonces of attached lock holders, by slot.
     var attachedNonces: [Int: Nonce] = [:]
     var attachedContainments: [Int: Containment] = [:]
+    var attachedModes: [Int: ProcessAttachmentMode] = [:]
     /// The token of the holder inside which each slot's attached process runs.
     var enclosingTokens: [Int: Token] = [:]
     /// The newest record of each session that this host's acceptor has accepted, even if it is not

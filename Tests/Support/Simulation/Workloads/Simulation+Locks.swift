@@ -21,11 +21,14 @@ extension Simulation {
 
     mutating func drawLockRequests() {
         guard self.plan.lockRequests > 0 else { return }
+        let modes = ProcessAttachmentMode.allCases.filter {
+            self.settings.hasServers || $0 != .uncontained
+        }
         for _ in 0..<self.drawCount(self.plan.lockRequests) {
             let index = self.random.below(Self.permits.count)
             self.requestLock(
                 index, on: self.random.below(self.hosts.count),
-                hold: self.random.pick(ProcessAttachmentMode.allCases),
+                hold: self.random.pick(modes),
                 waits: self.random.chance(0.9))
         }
     }
@@ -44,7 +47,7 @@ extension Simulation {
         var request = LockRequest(
             key: Self.lockKeys[index], processID: Int32(truncatingIfNeeded: 10_000 + id),
             startTime: id, hold: hold,
-            onDeadline: hold == .processOnly
+            onDeadline: hold.isSingleProcess
                 ? .kill : self.random.pick([.kill, .freeze, .stop]),
             permits: Self.permits[index], waits: waits)
         request.nonce = Self.lockNonce(id)
@@ -78,7 +81,15 @@ extension Simulation {
         self.record(update, of: client)
         switch update {
         case .queued, .heldBySurvivor: break
-        case .held(let nonce, _, _):
+        case .warned:
+            // Some holders obey the warning.
+            if id.isMultiple(of: 2) {
+                self.queue.add(.lockClientActs(host, id), at: self.now + .milliseconds(100))
+            }
+        case .held(let nonce, let token, _):
+            if self.settings.hasServers, !self.haveFaultsEnded, self.random.chance(0.2) {
+                self.deliverToAgent(host, .lock(.breakRequested(client.request.key, token)))
+            }
             self.statistics.lockGrants += 1
             self.lockClients[id]?.holding = nonce
             self.lockClients[id]?.grantingIncarnation = client.agentIncarnation
@@ -88,7 +99,7 @@ extension Simulation {
                 self.deliverToAgent(host, .lock(leaves ? .abandoned(id) : .confirmed(id)))
                 if leaves { self.removeLockClient(id) }
             }
-            guard client.request.hold == .processOnly else {
+            guard client.request.hold.isSingleProcess else {
                 // Some holders start a nested request, which may outlive them (C29).
                 guard id.isMultiple(of: 2), !self.haveFaultsEnded else { return }
                 return self.queue.add(
@@ -126,7 +137,7 @@ extension Simulation {
         case .queued:
             if let nonce { self.lockHistory.recordQueued(nonce, at: now) }
         case .held(let held, let token, _): self.lockHistory.recordGrant(held, token, at: now)
-        case .heldBySurvivor: break
+        case .heldBySurvivor, .warned: break
         case .refused(.busy):
             if let nonce { self.lockHistory.recordBusy(nonce, at: now) }
         case .released:
@@ -152,6 +163,7 @@ extension Simulation {
         case .inside(_, let token, _): "inside \(token)"
         case .refused(let refusal): "refused, \(refusal)"
         case .lost(let end): "lost, \(end)"
+        case .warned(let reason): "warned, \(reason)"
         case .released: "released"
         }
     }
@@ -163,7 +175,7 @@ extension Simulation {
     mutating func stepLockClient(_ host: Int, _ id: LockID) {
         guard let client = self.lockClients[id], client.host == host else { return }
         guard client.holding != nil else { return self.endLockClient(id) }
-        guard client.request.hold == .processOnly else {
+        guard client.request.hold.isSingleProcess else {
             guard let index = Self.lockKeys.firstIndex(of: client.request.key) else { return }
             self.requestLock(
                 index, on: host, hold: .treeImmediately, inside: client.request.processID)
@@ -213,7 +225,7 @@ extension Simulation {
         for id in self.lockClients.keys.sorted() where self.lockClients[id]?.host == host {
             guard let client = self.lockClients[id] else { continue }
             guard client.holding != nil else {
-                if client.request.hold == .processOnly, id.isMultiple(of: 2), !client.isRejected {
+                if client.request.hold.isSingleProcess, id.isMultiple(of: 2), !client.isRejected {
                     if let nonce = client.request.nonce {
                         self.lockHistory.recordAgentExit(nonce, at: self.now - .zero)
                     }
@@ -224,7 +236,11 @@ extension Simulation {
                 }
                 continue
             }
-            guard client.request.hold == .processOnly, self.random.chance(0.5) else {
+            // Nothing else would end the holding of an uncontained process.
+            guard
+                client.request.hold == .uncontained
+                    || client.request.hold == .processOnly && self.random.chance(0.5)
+            else {
                 self.lockClients[id] = nil
                 continue
             }
@@ -240,7 +256,9 @@ extension Simulation {
     mutating func reconnectLockClient(_ host: Int, _ id: LockID) {
         guard var client = self.lockClients[id] else { return }
         guard self.hosts[host].node != nil else {
-            guard client.holding == nil else { return self.lockClients[id] = nil }
+            guard client.holding == nil || client.request.hold == .uncontained else {
+                return self.lockClients[id] = nil
+            }
             // A waiter tries to reach the next agent a limited number of times.
             guard client.failedReconnects < Self.reconnectLimit else {
                 return self.endLockClient(id)
@@ -278,8 +296,9 @@ extension Simulation {
             }
             let isAlive = client != nil
             // The single-process holders stand for all holders that get no cgroup.
-            let containment: Containment = spec.mode == .processOnly ? .group : .cgroup
+            let containment: Containment = spec.mode.isSingleProcess ? .group : .cgroup
             self.hosts[host].attachedContainments[slot] = containment
+            self.hosts[host].attachedModes[slot] = spec.mode
             let parentSlot = self.hosts[host].attachedPIDs.filter { $0.value == client?.parentID }
                 .keys.min()
             let enclosing = parentSlot.flatMap { self.hosts[host].guardProcess?.holding(in: $0) }
@@ -309,8 +328,10 @@ extension Simulation {
             !now.hasReached(deadline)
         else { return self.step(host, .attachment(.grantFailed(slot: slot, .fenced))) }
         let containment = self.hosts[host].attachedContainments[slot] ?? .cgroup
-        guard self.hosts[host].attachedPIDs[slot] != nil else {
-            // The process has exited, and the guard has not handled that yet.
+        guard self.hosts[host].attachedPIDs[slot] != nil,
+            self.hosts[host].attachedModes[slot] != .uncontained
+        else {
+            // The process has exited, or may execute at any time. Only the lock's history is checked.
             return self.step(host, .attachment(.granted(slot: slot, containment)))
         }
         let isNested = self.hosts[host].enclosingTokens[slot] == live.run.name.token
@@ -345,6 +366,12 @@ extension Simulation {
     ///
     /// The process continues without the lock.
     mutating func releaseAttachment(_ host: Int, _ slot: Int) {
+        if self.hosts[host].attachedModes.removeValue(forKey: slot) == .uncontained,
+            self.hosts[host].attachedPIDs[slot] != nil,
+            let nonce = self.hosts[host].attachedNonces[slot]
+        {
+            self.lockHistory.recordLeaving(nonce, at: self.now - .zero)
+        }
         guard self.hosts[host].attachedPIDs.removeValue(forKey: slot) != nil,
             let name = self.hosts[host].slots[slot]
         else { return }

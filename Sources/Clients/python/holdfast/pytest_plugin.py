@@ -1,0 +1,18 @@
+"""The fixture `holdfast_client`. pytest finds it by itself if the wheel is installed.
+
+Otherwise, write `pytest_plugins = ["holdfast.pytest_plugin"]` in `conftest.py`.
+"""
+
+from typing import Iterator
+
+import pytest
+
+from . import Client, testing
+
+
+@pytest.fixture(scope="session")
+def holdfast_client() -> Iterator[Client]:
+    """The client of a real cluster of one host, which `HOLDFAST_SOCKET` also names."""
+    with testing.cluster() as client, pytest.MonkeyPatch.context() as patch:
+        patch.setenv("HOLDFAST_SOCKET", client.socket)
+        yield client

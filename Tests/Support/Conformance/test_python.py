@@ -1,0 +1,95 @@
+"""The behavior that only the Python client has: threads, asyncio and the fixture."""
+
+import asyncio
+import concurrent.futures
+import threading
+import time
+from typing import Callable
+
+import pytest
+
+import holdfast
+
+
+def eventually(condition: Callable[[], object]) -> None:
+    deadline = time.monotonic() + 30
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.01)
+
+
+def test_acquire_is_like_threading(holdfast_client: holdfast.Client) -> None:
+    lock, other = holdfast_client.lock("a"), holdfast.Client().lock("a")
+    lost = lock.lost
+    assert lock.acquire() and lock.locked()
+    for loser in (lock, other):
+        assert not loser.acquire(blocking=False) and not loser.acquire(timeout=0.1)
+    with pytest.raises(ValueError):
+        other.acquire(False, 1)
+    assert holdfast_client.whereis("a")
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        pool.submit(lock.release).result()
+    assert not lock.locked() and lock.acquire(timeout=30) and lock.lost is lost
+    lock.release()
+
+
+@pytest.mark.parametrize("method", ["cancel", "release"])
+def test_wait_ends(holdfast_client: holdfast.Client, method: str) -> None:
+    waiter = holdfast_client.lock("b")
+    with holdfast_client.lock("b"), concurrent.futures.ThreadPoolExecutor() as pool:
+        waits = [pool.submit(waiter.acquire, timeout=60) for _ in range(2)]
+        time.sleep(0.5)
+        getattr(waiter, method)()
+        assert [wait.result(30) for wait in waits] == [False, False]
+    eventually(lambda: not holdfast_client.whereis("b"))
+
+
+def test_canceled_tasks_leak_no_lock(holdfast_client: holdfast.Client) -> None:
+    shared, inside = holdfast_client.lock("c"), []
+
+    async def work(lock: holdfast.Lock) -> None:
+        async with lock:
+            inside.append(lock.token)
+            try:
+                await asyncio.sleep(0.002)
+                assert len(inside) == 1
+            finally:
+                inside.pop()
+
+    async def main() -> None:
+        for step in range(150):
+            locks = shared, shared, holdfast_client.lock("c"), holdfast_client.lock("c")
+            tasks = [asyncio.create_task(work(lock)) for lock in locks]
+            await asyncio.sleep(step / 5000)
+            for task in tasks:
+                task.cancel()
+            for result in await asyncio.gather(*tasks, return_exceptions=True):
+                assert result is None or isinstance(result, asyncio.CancelledError)
+        await asyncio.wait_for(work(shared), 30)
+
+    asyncio.run(main())
+    eventually(lambda: not holdfast_client.whereis("c"))
+
+
+def test_async_election(holdfast_client: holdfast.Client) -> None:
+    async def main() -> None:
+        leaders = holdfast_client.observe("app", "d")
+        assert await leaders.__anext__() is None
+        with pytest.raises(asyncio.TimeoutError):
+            await asyncio.wait_for(leaders.__anext__(), 0.1)
+        async with holdfast_client.elect("app", "d", "me") as lock:
+            async for leader in leaders:
+                assert leader and leader.text == "me"
+                break
+        assert await leaders.__anext__() is None
+        with pytest.raises(holdfast.Conflict):
+            holdfast_client.put("app", "d", "late", fence=lock.token)
+
+    asyncio.run(asyncio.wait_for(main(), 60))
+
+
+def test_watch_is_closed_by_another_thread(holdfast_client: holdfast.Client) -> None:
+    watch = holdfast_client.watch("empty", states=True)
+    assert next(watch) is holdfast.State.CURRENT
+    threading.Timer(0.1, watch.close).start()
+    assert list(watch) == []
