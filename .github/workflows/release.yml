@@ -18,6 +18,7 @@ jobs:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
         with: {fetch-depth: 0}
       - run: units/documents --notes "$GITHUB_REF_NAME"
+      - run: units/check-go-module "github.com/$GITHUB_REPOSITORY"
       - name: Require the highest version, because the website and the repository are replaced
         run: test "$(git tag --list 'v*' | sort -V | tail -n 1)" = "$GITHUB_REF_NAME"
 
@@ -95,6 +96,8 @@ jobs:
             units/documents --notes "$GITHUB_REF_NAME" >notes
             gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file notes release/files/* site/apt/holdfast.gpg
           fi
+      - name: Tag the Go module, whose versions need its directory as a prefix
+        run: git push origin "HEAD:refs/tags/Sources/Clients/go/$GITHUB_REF_NAME"
 
   pages:
     needs: sign
