@@ -10,7 +10,9 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
+	"unsafe"
 )
 
 const (
@@ -38,8 +40,8 @@ type Lock struct {
 	cancel   context.CancelFunc
 	// disconnect closes the connection, which releases the lock.
 	disconnect context.CancelFunc
-	// deadline is when the work must stop, unless the agent reports a renewal.
-	deadline atomic.Pointer[time.Time]
+	// deadline is when the work must stop unless the agent reports a renewal, in seconds of uptime.
+	deadline atomic.Pointer[float64]
 	// decision sets loss, unless the work has ended first.
 	decision sync.Once
 	loss     error
@@ -61,10 +63,10 @@ func NotifyOnLost() LockOption {
 }
 
 type lockUpdate struct {
-	State, ID string
-	Token     uint64
-	ValidFor  *float64 `json:"valid_for"`
-	Error     *errorDocument
+	State, ID  string
+	Token      uint64
+	ValidUntil *float64 `json:"valid_until"`
+	Error      *errorDocument
 }
 
 // A lockStream is the response to a lock request.
@@ -236,15 +238,17 @@ func (l *Lock) follow(ctx context.Context, stream *lockStream, resumption fields
 }
 
 func (l *Lock) renew(update lockUpdate) {
-	if update.ValidFor != nil {
-		deadline := time.Now().Add(time.Duration(*update.ValidFor * float64(time.Second)))
-		l.deadline.Store(&deadline)
+	if update.ValidUntil != nil {
+		l.deadline.Store(update.ValidUntil)
 	}
 }
 
 func (l *Lock) isOverdue() bool {
+	const clockBoottime = 7
+	var now syscall.Timespec
+	syscall.RawSyscall(syscall.SYS_CLOCK_GETTIME, clockBoottime, uintptr(unsafe.Pointer(&now)), 0)
 	deadline := l.deadline.Load()
-	return deadline != nil && time.Now().After(*deadline)
+	return deadline != nil && float64(now.Nano())/1e9 >= *deadline
 }
 
 func (l *Lock) checkDeadline() {

@@ -180,7 +180,9 @@ struct ClientLockTests {
         }
     }
 
-    @Test("A holder waits indefinitely for the restarted agent to respond", .gateOnly)
+    @Test(
+        "A holder is told if the restarted agent does not respond, and keeps its connection",
+        .gateOnly)
     func holderReconnectsWithoutTimeout() async throws {
         try await Self.withClient { server, _ in
             let holdfast = HoldfastClient(socket: server.socket, timeout: .seconds(5))
@@ -191,7 +193,7 @@ struct ClientLockTests {
                 try await holdfast.withLock("k") { _ in
                     isHeld.signal()
                     await mayFinish.wait()
-                    #expect(!Task.isCancelled)
+                    #expect(Task.isCancelled)
                 }
             }
             await isHeld.wait()
@@ -207,7 +209,8 @@ struct ClientLockTests {
             server.restore(.acquireLock)
             try server.restart()
             mayFinish.signal()
-            try await task.value
+            let failure = await #expect(throws: HoldfastError.self) { try await task.value }
+            #expect(failure?.code == .lockLost)
         }
     }
 

@@ -169,6 +169,17 @@ struct GuardAttachmentTests {
         #expect(simulated.children[0]?.signalCount == 0)
         simulated.advance(by: .milliseconds(1100))
         #expect(simulated.children[0]?.signalCount == 1)
+        simulated.request(.attachment(.abandonWork(Self.nonce)))
+        simulated.request(.attachment(.detach(Self.nonce, kills: false)))
+        #expect(simulated.children[0]?.isKilled == false)
+    }
+
+    @Test("G26: The release of a holder that has abandoned its work waits for the children")
+    func abandonedWork() {
+        var simulated = Self.guardWithHolder(.processOnly)
+        simulated.request(.attachment(.abandonWork(Self.nonce)))
+        simulated.request(.attachment(.detach(Self.nonce, kills: false)))
+        #expect(simulated.popReports() == [] && simulated.machine.isKillingChildren(0))
     }
 
     @Test("G29: An uncontained holder is never stopped, and delays no fence")

@@ -61,6 +61,7 @@ enum GuardSamples {
         .attachment(.attach(attachSpec(hold: .processOnly, onDeadline: .kill))),
         .attachment(.grant(nonce, epoch: 7, .max)),
         .attachment(.detach(nonce, kills: true)), .attachment(.evict(nonce)),
+        .attachment(.abandonWork(nonce)),
         .attachment(.detach(nonce, kills: false)),
     ]
 

@@ -13,6 +13,8 @@ struct LockRequester: Sendable {
     let ancestors: [Int32]
     /// The pidfds of the client and the holding process, or `nil` if the facts serve one request.
     let pidfds: [OwnedDescriptor]?
+    /// How far the client's `CLOCK_BOOTTIME` is ahead of the agent's, in another time namespace.
+    var clockOffset = Duration.zero
 
     /// Returns `request` with these facts added.
     func complete(_ request: LockRequest) -> LockRequest {

@@ -139,7 +139,20 @@ extension LockService {
             owner: LockOwner(
                 userID: process.userID, name: UserAccount.name(of: process.userID),
                 isPrivileged: peer.isPrivileged),
-            ancestors: ProcessAncestry.ancestors(of: peer.processID), pidfds: pidfds)
+            ancestors: ProcessAncestry.ancestors(of: peer.processID), pidfds: pidfds,
+            clockOffset: input.isHeldByConnection
+                ? Self.bootTimeOffset(of: "\(peer.processID)") - Self.bootTimeOffset(of: "self")
+                : .zero)
+    }
+
+    /// Returns the offset of `CLOCK_BOOTTIME` in the time namespace of a process (time_namespaces(7)).
+    private static func bootTimeOffset(of process: String) -> Duration {
+        let lines = ProcFile.text(of: "/proc/\(process)/timens_offsets")?.split(separator: "\n")
+        let numbers = lines?.first { $0.hasPrefix("boottime") }?.split(separator: " ").compactMap {
+            Int64($0)
+        }
+        guard let numbers, numbers.count == 2 else { return .zero }
+        return .seconds(numbers[0]) + .nanoseconds(numbers[1])
     }
 
     private static func summary(_ key: Key, _ input: AcquireLockRequest) -> String {

@@ -34,6 +34,7 @@ final class LockService {
         var holdingID: String?
         var wantsRenewals = false
         var resignsOnDrain = false
+        var clockOffset = Duration.zero
         /// Whether the request resumes a grant of an earlier agent.
         var isResumed = false
         /// Whether the holder has been told to stop its work.
@@ -86,7 +87,7 @@ final class LockService {
             guard !isCancelled else { return }
             switch result {
             case .failure(let failure): subscriber(.ended(failure))
-            case .success(let request):
+            case .success(let (request, clockOffset)):
                 guard self.isAdmitted(request) else {
                     return subscriber(.ended(Self.tooManyNewNames(key)))
                 }
@@ -99,7 +100,7 @@ final class LockService {
                         peer.socket, key: key, processID: request.processID),
                     wantsRenewals: input.renewals == true,
                     resignsOnDrain: input.resignsOnDrain == true,
-                    isResumed: request.resumes != nil)
+                    clockOffset: clockOffset, isResumed: request.resumes != nil)
                 self.node.send(.lock(.requested(id, request)))
                 // A timeout must not end a grant that the request resumes.
                 if let seconds = input.timeout, request.waits, request.resumes == nil {
@@ -139,7 +140,7 @@ final class LockService {
     /// `completion` may be called before this method returns.
     private func prepare(
         _ key: Key, _ input: AcquireLockRequest, _ peer: APIClientIdentity,
-        _ completion: @escaping (Result<LockRequest, APIFailure>) -> Void
+        _ completion: @escaping (Result<(LockRequest, clockOffset: Duration), APIFailure>) -> Void
     ) {
         let request: LockRequest
         do {
@@ -151,7 +152,7 @@ final class LockService {
             let known = self.requesters.requester(peer, holderID: input.pid),
             input.renewals != true || known.processID == peer.processID
         {
-            return completion(.success(known.complete(request)))
+            return completion(.success((known.complete(request), known.clockOffset)))
         }
         self.node.blocking.run(in: .requests(user: peer.quotaID)) {
             Result { () throws(APIFailure) in try Self.inspect(key, input, peer) }
@@ -159,7 +160,7 @@ final class LockService {
             let result =
                 result ?? .failure(Self.unreadableProcess(key, input.pid ?? peer.processID))
             if case .success(let requester) = result { self.remember(requester, peer, input.pid) }
-            completion(result.map { $0.complete(request) })
+            completion(result.map { ($0.complete(request), $0.clockOffset) })
         }
     }
 
@@ -366,27 +367,30 @@ final class LockService {
         self.leaseCheck = (dueAt, task)
     }
 
-    /// The time until the soft deadline, as of the last refresh.
+    /// The soft deadline on `CLOCK_BOOTTIME`, as of the last refresh.
     ///
     /// A restarted agent does not know it until it has renewed the lease.
-    private var timeUntilSoftDeadline: Duration? {
-        let lease = self.context.hostInfo.lease
-        guard case .serving(_, let remaining?) = self.node.cache.health.status.session else {
-            return nil
-        }
-        return remaining - (lease.hardDeadline - lease.softDeadline)
+    private var softDeadline: Duration? {
+        let (lease, health) = (self.context.hostInfo.lease, self.node.cache.health)
+        guard case .serving(_, let remaining?) = health.status.session else { return nil }
+        return .nanoseconds(health.at.clocks.bootNanoseconds) + remaining
+            - (lease.hardDeadline - lease.softDeadline)
     }
 
-    /// Returns the seconds after which a holder that hears nothing more must stop.
+    /// Returns the time at which a holder that hears nothing more must stop, in seconds on its own clock.
     ///
     /// That is halfway between the deadlines, so that the decision of a working agent arrives first.
-    private func validity(_ untilSoft: Duration) -> Double {
+    private func validity(_ softDeadline: Duration, for holder: Subscription) -> Double {
         let lease = self.context.hostInfo.lease
-        return max(.zero, untilSoft + (lease.hardDeadline - lease.softDeadline) / 2).inSeconds
+        return (softDeadline + (lease.hardDeadline - lease.softDeadline) / 2 + holder.clockOffset)
+            .inSeconds
     }
 
     private func checkLease() {
-        let untilSoft = self.timeUntilSoftDeadline
+        let softDeadline = self.softDeadline
+        let untilSoft = softDeadline.map {
+            $0 - .nanoseconds(self.node.cache.health.at.clocks.bootNanoseconds)
+        }
         var hasHolders = false
         for id in self.holdings.values {
             guard let holder = self.subscriptions[id], holder.hold.isSingleProcess,
@@ -399,9 +403,9 @@ final class LockService {
                 self.warn(id, Self.resignationError(holder.key))
             } else {
                 hasHolders = true
-                guard holder.wantsRenewals, let untilSoft else { continue }
+                guard holder.wantsRenewals, let softDeadline else { continue }
                 var update = LockDocument(key: holder.key.text, state: .renewed)
-                update.validFor = self.validity(untilSoft)
+                update.validUntil = self.validity(softDeadline, for: holder)
                 holder.subscriber(.element(update))
             }
         }
@@ -423,16 +427,18 @@ final class LockService {
     private func report(_ grant: LockDocument, to id: LockID, _ subscription: Subscription) {
         var grant = grant
         let needsValidity = subscription.wantsRenewals && !subscription.isResumed
-        let softDeadline = self.context.hostInfo.lease.softDeadline
+        let latest =
+            .nanoseconds(NodeDriver.now().clocks.bootNanoseconds)
+            + self.context.hostInfo.lease.softDeadline
         guard subscription.hold == .uncontained else {
             // An upper bound serves until the first check, because the guard enforces the deadline.
-            if needsValidity { grant.validFor = self.validity(softDeadline) }
+            if needsValidity { grant.validUntil = self.validity(latest, for: subscription) }
             return subscription.subscriber(.element(grant))
         }
         grant.containment = nil
         self.node.refresh {
             if needsValidity {
-                grant.validFor = self.validity(self.timeUntilSoftDeadline ?? softDeadline)
+                grant.validUntil = self.validity(self.softDeadline ?? latest, for: subscription)
             }
             self.subscriptions[id]?.subscriber(.element(grant))
         }

@@ -1,3 +1,4 @@
+internal import Glibc
 internal import HoldfastAPI
 internal import Synchronization
 
@@ -28,7 +29,7 @@ struct HeldLockMonitor: Sendable {
     ) async throws -> Value {
         guard let id = self.grant.id else { return try await body(self.grant.token) }
         let state = MonitorState()
-        state.renew(self.grant.document, at: self.grant.receivedAt)
+        state.renew(self.grant.document)
         return try await self.run(id, state, body)
     }
 
@@ -99,9 +100,12 @@ struct HeldLockMonitor: Sendable {
 
         var isOverdue: Bool { self.deadline.withLock { $0.map { $0 <= .now } ?? false } }
 
-        func renew(_ update: LockDocument, at time: ContinuousClock.Instant = .now) {
-            guard let seconds = update.validFor, (0...1e9).contains(seconds) else { return }
-            self.deadline.withLock { $0 = time + .seconds(seconds) }
+        func renew(_ update: LockDocument) {
+            guard let validUntil = update.validUntil else { return }
+            var time = timespec()
+            clock_gettime(CLOCK_BOOTTIME, &time)
+            let seconds = validUntil - Double(time.tv_sec) - Double(time.tv_nsec) / 1e9
+            self.deadline.withLock { $0 = .now + .seconds(min(max(seconds, 0), 1e9)) }
         }
 
         func record(_ loss: HoldfastError, isFinal: Bool) -> HoldfastError {
@@ -115,7 +119,7 @@ struct HeldLockMonitor: Sendable {
     private func waitForSilence(_ state: MonitorState) async -> HoldfastError? {
         while !Task.isCancelled {
             let deadline = state.deadline.withLock { $0 } ?? .now + .seconds(1)
-            // A renewal can also move the deadline forward.
+            // A renewal can also bring the deadline closer.
             try? await Task.sleep(until: min(deadline, .now + .milliseconds(250)))
             guard state.isOverdue else { continue }
             try? await Task.sleep(for: Self.catchUpTime)

@@ -10,7 +10,6 @@ package struct LockGrant: Sendable {
     package let document: LockDocument
     package let token: FencingToken
     let acquisition: LockAcquisition
-    let receivedAt = ContinuousClock.now
     /// The remaining status updates.
     let updates: HTTPResponseBodyReader
 

@@ -133,7 +133,7 @@ public struct LockDocument: Codable, Hashable, Sendable {
         /// The lock stays held until the process and its descendants have exited. The grant needs
         /// no confirmation, and no further updates follow.
         case inside
-        /// The lock stays held for `valid_for` seconds. This is sent only for a request with `renewals`.
+        /// The lock stays held until `valid_until`. This is sent only for a request with `renewals`.
         case renewed
         /// The holder must stop its work and release the lock. This is sent only for the scope `connection`.
         ///
@@ -175,8 +175,10 @@ public struct LockDocument: Codable, Hashable, Sendable {
     public var containment: String?
     /// The ID of the process that holds the lock.
     public var pid: Int32?
-    /// The number of seconds after which the holder must stop its work, unless `renewed` arrives first.
-    public var validFor: Double?
+    /// When the holder must stop its work, unless `renewed` arrives first.
+    ///
+    /// It is in seconds on the holder's `CLOCK_BOOTTIME`, so an update that is read late extends nothing.
+    public var validUntil: Double?
     /// The reason for the state `refused`, `expiring` or `lost`.
     public var error: ErrorDocument?
 
@@ -198,7 +200,7 @@ public struct LockDocument: Codable, Hashable, Sendable {
 
     enum CodingKeys: String, CodingKey {
         case key, state, ahead, lock, token, id, containment, pid, error
-        case validFor = "valid_for"
+        case validUntil = "valid_until"
     }
 }
 

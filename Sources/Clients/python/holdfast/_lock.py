@@ -29,7 +29,7 @@ class Lock:
     """A cluster-wide lock. Get one from `Client.lock`, and use it in `with` or `async with`.
 
     As with `threading.Lock`, threads and tasks can share one, any of them can release it, and it
-    is not reentrant. A forked child does not hold its parent's lock.
+    is not reentrant. A forked child does not hold its parent's lock, and never sees `lost` set.
 
     `lost` is set shortly before the lock ends: if the host loses the quorum or shuts down, if the
     agent stops responding, or if an operator breaks the lock. Unless the lock is released by then,
@@ -179,12 +179,20 @@ class Lock:
 
     def _end_holding(self) -> Callable[[], None]:
         """Decides whether the work ended in time, and returns the blocking rest of the release."""
-        with self._changed:
-            grant, self._grant, holder = self._grant, None, self._first
-        if not grant:
-            return lambda: None
-        grant.stop()
-        return functools.partial(self._finish_release, grant, holder)
+        grant = holder = None
+        # A signal handler can raise an exception at any point.
+        try:
+            with self._changed:
+                grant, holder, self._grant = self._grant, self._first, None
+            if not grant:
+                return lambda: None
+            grant.stop()
+            return functools.partial(self._finish_release, grant, holder)
+        except BaseException:
+            if grant:
+                grant.stop()
+                in_thread(functools.partial(self._finish_release, grant, holder))
+            raise
 
     def _finish_release(self, grant: _Grant, holder: _Waiter | None) -> None:
         with contextlib.ExitStack() as steps:
@@ -301,7 +309,7 @@ class _Grant:
         self._lost = lost
         self._mutex = threading.RLock()
         #: When the work must stop, unless the agent reports a renewal.
-        self._deadline: float = time.monotonic() + update.get("valid_for", 0)
+        self._deadline: float = update["valid_until"]
         self._is_disconnected = False
         self._monitor = threading.Thread(target=self._follow, name="holdfast lock", daemon=True)
 
@@ -310,7 +318,7 @@ class _Grant:
 
     def stop(self) -> None:
         """Records the end of the work, after which a loss no longer concerns the caller."""
-        if time.monotonic() >= self._deadline and not self.outcome.done():
+        if _uptime() >= self._deadline and not self.outcome.done():
             time.sleep(_CATCH_UP_TIME)
             self._check_deadline()
         self._decide(None)
@@ -351,14 +359,14 @@ class _Grant:
                 self.outcome.set_result(loss)
 
     def _check_deadline(self) -> None:
-        if time.monotonic() >= self._deadline:
+        if _uptime() >= self._deadline:
             self._decide(f"the lock '{self._name}' was lost: the agent has stopped responding")
 
     def _patience(self) -> float | None:
         """Returns the timeout for the next read."""
         if self.outcome.done():
             return None
-        return max(_CATCH_UP_TIME, self._deadline - time.monotonic())
+        return max(_CATCH_UP_TIME, self._deadline - _uptime())
 
     def _follow(self) -> None:
         try:
@@ -374,8 +382,7 @@ class _Grant:
         self._exchange.on_silence(self._patience, self._check_deadline)
         with contextlib.suppress(OutcomeUnknown):
             for update in self._exchange.documents():
-                if "valid_for" in update:
-                    self._deadline = time.monotonic() + update["valid_for"]
+                self._deadline = update.get("valid_until", self._deadline)
                 if "error" in update:
                     self._decide(str(from_document(update["error"])))
                 if update["state"] in ("released", "lost", "refused"):
@@ -398,6 +405,10 @@ class _Grant:
                 return False
             except Error:
                 time.sleep(RETRY_DELAY)
+
+
+def _uptime() -> float:
+    return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
 def _release_in_background(socket: str, request: str) -> None:

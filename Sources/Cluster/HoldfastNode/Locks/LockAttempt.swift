@@ -137,10 +137,10 @@ struct LockAttempt: Equatable, Sendable {
             && (self.isConfirmed || !self.request.requiresConfirmation)
     }
 
-    /// Whether the holder has no cgroup of its own.
+    /// Whether the holder should have a cgroup of its own, and has none.
     ///
-    /// Only a cgroup can be verified to be empty.
-    var lacksCgroup: Bool { self.containment != .cgroup }
+    /// Only a cgroup can be verified to be empty. An uncontained holder need not be gone (G29).
+    var lacksCgroup: Bool { self.containment != .cgroup && self.request.hold != .uncontained }
 
     /// Returns whether the client should be notified that `ahead` waiters precede it.
     ///

@@ -57,7 +57,7 @@ struct Locks: Sendable {
             guard let request = self.attempts[nonce]?.request, request.key == key,
                 request.hold == .processOnly, self.holds(nonce)
             else { return [] }
-            outbox.add(.sendToGuard(.attachment(.evict(nonce))))
+            outbox.add(.sendToGuard(.attachment(.abandonWork(nonce))))
             return []
         case .endsWithProcess(let key, let nonce):
             return self.endWithProcess(key, nonce, view, &outbox)

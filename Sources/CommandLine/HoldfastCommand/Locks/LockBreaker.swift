@@ -53,8 +53,8 @@ struct LockBreaker {
         }
         let command = holder.command.map { " (\(TerminalSanitizer.sanitize($0)))" } ?? ""
         Output.line(
-            "killed process \(holder.pid)\(command) on \(TerminalSanitizer.shellQuote(holder.host)), "
-                + "which had held \(TerminalSanitizer.shellQuote(self.key.text)) since "
+            "took \(TerminalSanitizer.shellQuote(self.key.text)) from process \(holder.pid)\(command) on "
+                + "\(TerminalSanitizer.shellQuote(holder.host)), which had held it since "
                 + "\(Formatting.localizingTimes(holder.since))"
                 + (holder.user.map { " as user \(TerminalSanitizer.sanitize($0))" } ?? ""))
     }

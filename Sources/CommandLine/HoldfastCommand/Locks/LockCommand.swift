@@ -39,7 +39,9 @@ struct LockCommand: ParsableCommand {
             when that process and the descendants it started afterwards have exited.
 
             With --break, the holders are killed on any host, and listed. The lock passes to the \
-            next waiter once they are certain to have exited. Only operators can break a lock.
+            next waiter once they are certain to have exited. A program that uses a client has one second to release the \
+            lock instead. If it has chosen 'on_lost: notify', it is never killed, and may still be \
+            working. Only operators can break a lock.
 
             A lock belongs to the user of its process. A user other than root can hold or wait \
             for 1024 locks on each host. 'access.locks' in the host configuration can restrict \

@@ -73,7 +73,7 @@ extension GuardLoop {
                 existing.attachment?.isHeld == false, self.strategy.containment == .cgroup
             else { return nil }
             return existing.processID
-        case .detach, .evict: return nil
+        case .detach, .evict, .abandonWork: return nil
         }
     }
 

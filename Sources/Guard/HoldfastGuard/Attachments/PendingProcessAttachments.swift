@@ -67,7 +67,9 @@ extension ProcessAttachmentRequest {
     var nonce: Nonce {
         switch self {
         case .attach(let spec): spec.attachment
-        case .grant(let nonce, _, _), .detach(let nonce, _), .evict(let nonce): nonce
+        case .grant(let nonce, _, _), .detach(let nonce, _), .evict(let nonce),
+            .abandonWork(let nonce):
+            nonce
         }
     }
 }

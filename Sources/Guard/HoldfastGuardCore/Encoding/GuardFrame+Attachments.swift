@@ -23,6 +23,9 @@ extension ByteWriter {
             self.write(UInt8(3))
             self.write(attachment)
             self.write(kills)
+        case .abandonWork(let attachment):
+            self.write(UInt8(5))
+            self.write(attachment)
         case .evict(let attachment):
             self.write(UInt8(4))
             self.write(attachment)
@@ -79,6 +82,7 @@ extension ByteReader {
         case 2: .grant(try self.identifier(), epoch: try self.integer(), try self.integer())
         case 3: .detach(try self.identifier(), kills: try self.bool())
         case 4: .evict(try self.identifier())
+        case 5: .abandonWork(try self.identifier())
         case let opcode: throw GuardFrameError.unknownOpcode(opcode)
         }
     }

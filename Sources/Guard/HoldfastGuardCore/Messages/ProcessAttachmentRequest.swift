@@ -28,6 +28,10 @@ package enum ProcessAttachmentRequest: Hashable, Sendable {
     ///
     /// The response is `detached`, which a `warned` report may precede.
     case evict(Nonce)
+    /// Records that a holder has abandoned its work, so that its release kills its children (G26).
+    ///
+    /// There is no response.
+    case abandonWork(Nonce)
 }
 
 /// The guard's report to the agent about an attachment.

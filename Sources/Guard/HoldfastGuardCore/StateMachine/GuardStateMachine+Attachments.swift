@@ -38,6 +38,7 @@ extension GuardStateMachine {
             self.grant(attachment, epoch, token, at: now)
         case .detach(let attachment, let kills): self.detach(attachment, kills: kills, at: now)
         case .evict(let attachment): self.evict(attachment, at: now)
+        case .abandonWork(let attachment): self.abandonWork(attachment)
         }
     }
 
@@ -197,6 +198,13 @@ extension GuardStateMachine {
 
     /// The time that a warned holder has to release its lock.
     private static let warningPeriod = Duration.seconds(1)
+
+    private mutating func abandonWork(_ attachment: Nonce) -> [GuardEffect] {
+        if let slot = self.slotsByNonce[attachment] {
+            self.runs[slot]?.attachment?.mayBeWarned = true
+        }
+        return []
+    }
 
     private mutating func evict(_ attachment: Nonce, at now: ClockReading) -> [GuardEffect] {
         guard let slot = self.slotsByNonce[attachment],

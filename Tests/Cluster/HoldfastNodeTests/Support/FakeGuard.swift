@@ -127,6 +127,7 @@ struct FakeGuard {
             else { return [.denied(attachment, .fenced)] }
             self.attachments[attachment]?.token = token
             return [.granted(attachment, self.containment)]
+        case .abandonWork: return []
         case .evict(let attachment): return self.receive(.detach(attachment, kills: true), at: now)
         case .detach(let attachment, let kills):
             if kills, self.attachments[attachment]?.token != nil { self.killed.append(attachment) }

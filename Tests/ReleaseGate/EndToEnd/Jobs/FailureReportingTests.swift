@@ -27,11 +27,10 @@ extension EndToEndTests {
                 try cluster.expectCommand(Self.applyCommand("short: {shell: 'true'}"))
                 let many =
                     "(echo 'version: 1\njobs:'; seq -f '  j%.0f: {shell: id, schedule: {cron: H 2 * * *, timezone: Europe/Berlin}}' 300) | holdfast check -"
-                #expect(
-                    try cluster.expectCommand(many, prints: "299 more like this").split(
-                        separator: "\n"
-                    ).count
-                        <= 3)
+                let notes = try cluster.expectCommand(many, prints: "299 more like this").split(
+                    separator: "\n")
+                let tickCount = notes.count { $0.contains("runs next on") }
+                #expect(tickCount == 20 && notes.count - tickCount <= 4)
                 #expect(
                     try cluster.expectCommand(many + " --all-notes").split(separator: "\n").count
                         > 300)
@@ -192,7 +191,9 @@ extension EndToEndTests {
                 let migration = try cluster.expectCommand(
                     apply("once: {shell: exit 2, restart: never}", "--min-healthy-time 30s"),
                     status: 1)
-                #expect(!migration.contains("undo"))
+                // A rollback does not repeat a migration that has succeeded.
+                #expect(migration.contains("holdfast undo once"))
+                try cluster.expectCommand("holdfast undo once", prints: "is not run again")
 
                 // The first rollout fails only after a second one has replaced its job.
                 let slow = apply(

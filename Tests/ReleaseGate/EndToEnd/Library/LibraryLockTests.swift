@@ -194,14 +194,15 @@ extension EndToEndTests {
         }
 
         @Test(
-            "A stopping host sends SIGTERM to its lock holders before it releases their locks",
+            "A stopping host warns its lock holders before it releases their locks",
             .timeLimit(.minutes(3)))
         func hostStopped() throws {
             try Cluster.runFormed { cluster in
                 let holder = try Self.startLocker(["s", "hold"], at: 0, cluster)
                 try holder.wait(for: "held")
                 _ = try cluster.hosts[0].stop()
-                try #require(try holder.waitForExit() == .signalled(SIGTERM), "\(holder.output)")
+                try #require(try holder.waitForExit() == .exited(1), "\(holder.output)")
+                #expect(holder.output.contains("this host is shutting down"))
                 let next = try Self.startLocker(["s", "hold"], at: 1, cluster)
                 try next.wait(for: "held", within: cluster.leaseSeconds + 10)
                 next.process.kill()

@@ -214,13 +214,26 @@ struct ClientConformance {
     private func silentAgent() throws {
         let holder = try self.start("hold app/silent 60 STOP notify", at: 1)
         let token = try holder.number(after: "held")
+        // Only root can give a process a clock of its own.
+        let shifted =
+            self.account == nil
+            ? [] : ["/usr/bin/unshare", "--time", "--boottime=9999", "--kill-child"]
+        let other = try self.start("hold app/shifted 60 STOP notify", at: 1, prefix: shifted)
+        let paused = try self.start("hold app/paused 60 STOP notify", at: 1)
+        for actor in [other, paused] { try actor.wait(for: "held") }
+        paused.process.signal(SIGSTOP)
+        // Renewals pile up for the paused holder.
+        sleep(1)
+        #expect(other.lines.count == 1)
         let waiter = try self.start("hold app/silent 200 STOP")
         try self.waitForWaiter(of: "app/silent")
         self.cluster.hosts[1].agent?.signal(SIGSTOP)
         defer { self.cluster.hosts[1].agent?.signal(SIGCONT) }
         #expect(try waiter.number(after: "held") > token)
         #expect(holder.lines.contains("lost"), "the holder did not stop before the lock passed on")
-        try holder.wait(for: "error LockLost")
+        try paused.stop()
+        paused.process.signal(SIGCONT)
+        for actor in [holder, other, paused] { try actor.wait(for: "error LockLost") }
     }
 
     private func values() throws {
