@@ -187,7 +187,8 @@ extension Simulation {
                 self.lockHistory.recordLeaving(nonce, at: self.now - .zero)
             }
             self.deliverToAgent(host, .lock(.releaseRequested(id)))
-        case 1:
+        // If the agent died before it noticed, an uncontained process would hold the lock for ever.
+        case 1 where client.request.hold != .uncontained:
             self.removeLockClient(id)
             self.deliverToAgent(host, .lock(.abandoned(id)))
         default: self.endLockClient(id)
