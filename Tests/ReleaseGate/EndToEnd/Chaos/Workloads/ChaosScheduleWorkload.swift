@@ -71,12 +71,18 @@ final class ChaosScheduleWorkload: ChaosWorkload {
         self.runCount += log.runs.count
         guard log.violations.isEmpty else { throw HarnessError("'\(key)': \(log.violations)") }
         let runs = Dictionary(grouping: log.runs, by: \.tick)
-        for tick in history.ticks {
+        for (index, tick) in history.ticks.enumerated() {
             let tickRuns = runs[tick.tick] ?? []
             switch tick.outcome {
             case .ran where tick.result == "exited 0":
-                guard tickRuns.last?.hasEnded == true, tickRuns.last?.token == tick.token else {
-                    throw HarnessError("'\(key)' is said to have run at \(tick.tick), and did not")
+                // A recovery can keep an exit that only the surviving host had accepted. The lost hosts
+                // may have retried that tick, and the outcomes after it are then unknown.
+                let next = history.ticks[(index + 1)...].first { $0.outcome != .skipped }
+                let candidates = next?.outcome == .unknown ? tickRuns : Array(tickRuns.suffix(1))
+                guard candidates.contains(where: { $0.hasEnded && $0.token == tick.token }) else {
+                    throw HarnessError(
+                        "'\(key)' is said to have run at \(tick.tick) with token \(tick.token ?? 0), "
+                            + "but its runs are \(tickRuns)")
                 }
             case .skipped, .missed:
                 guard tickRuns.isEmpty else {
