@@ -12,7 +12,7 @@ extension SerializedGuardState {
     ///
     /// Increment it with every change to the layout, so that one release never misreads the state
     /// of another.
-    package static let version: UInt32 = 16
+    package static let version: UInt32 = 15
     /// The maximum size of the encoded state in bytes.
     ///
     /// It exceeds the size of the largest state machine, with 65,536 remembered keys and 16,384

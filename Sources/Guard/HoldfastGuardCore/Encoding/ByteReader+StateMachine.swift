@@ -127,8 +127,7 @@ extension ByteReader {
             nonce: try self.identifier(), mode: try self.value(.action),
             hasExited: try self.bool(),
             stage: try self.value(.state), containment: try self.value(.containment),
-            mayBeWarned: try self.bool(), warnedUntil: try self.bool() ? try self.deadline() : nil,
-            isKillingChildren: try self.bool())
+            mayBeWarned: try self.bool(), isKillingChildren: try self.bool())
     }
 
     private mutating func stopState() throws -> GuardRun.StopState {

@@ -92,8 +92,6 @@ extension ByteWriter {
         self.write(attachment.stage.rawValue)
         self.write(attachment.containment.rawValue)
         self.write(attachment.mayBeWarned)
-        self.write(attachment.warnedUntil != nil)
-        if let until = attachment.warnedUntil { try self.deadline(until) }
         self.write(attachment.isKillingChildren)
     }
 

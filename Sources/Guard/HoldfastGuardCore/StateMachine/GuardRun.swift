@@ -60,7 +60,7 @@ struct GuardRun: Hashable, Sendable {
     var cause = RunExit.Cause.natural
     /// The details of the exit that are known so far.
     var details = RunDetails()
-    /// When an operator last requested a signal for the run.
+    /// When an operator last requested a signal for the run, or when a lock holder was warned (G28).
     var signaledAt: ClockReading?
     /// Whether the kernel's OOM killer has killed a process of the run.
     var ranOutOfMemory = false

@@ -197,7 +197,7 @@ extension GuardStateMachine {
     // MARK: Warnings (G28)
 
     /// The time that a warned holder has to release its lock.
-    private static let warningPeriod = Duration.seconds(1)
+    fileprivate static let warningPeriod = Duration.seconds(1)
 
     private mutating func abandonWork(_ attachment: Nonce) -> [GuardEffect] {
         if let slot = self.slotsByNonce[attachment] {
@@ -223,8 +223,8 @@ extension GuardStateMachine {
             info.mode.isSingleProcess, run.stopState == .notRequested, !run.isWarningOver(at: now)
         else { return nil }
         self.runs[slot]?.recordCause(cause)
-        guard info.warnedUntil == nil else { return [] }
-        self.runs[slot]?.attachment?.warnedUntil = now.advanced(by: Self.warningPeriod)
+        guard run.signaledAt == nil else { return [] }
+        self.runs[slot]?.signaledAt = now
         self.runs[slot]?.attachment?.mayBeWarned = true
         return [
             .report(
@@ -302,8 +302,6 @@ struct ProcessAttachmentState: Hashable, Sendable {
     ///
     /// That is so after a warning, or if a renewal came after the soft deadline during this holding.
     var mayBeWarned = false
-    /// When the guard acts on its warning, or `nil` if it has sent none (G28).
-    var warnedUntil: ClockReading?
     /// Whether the holder has released its lock, which it keeps until its children are gone (G26).
     var isKillingChildren = false
 }
@@ -326,7 +324,8 @@ extension GuardRun {
 
     /// When the guard must act on its warning, or `nil` if no warning is pending (G28).
     var warningDeadline: ClockReading? {
-        self.stopState == .notRequested ? self.attachment?.warnedUntil : nil
+        guard self.attachment != nil, self.stopState == .notRequested else { return nil }
+        return self.signaledAt?.advanced(by: GuardStateMachine.warningPeriod)
     }
 
     func isWarningOver(at now: ClockReading) -> Bool {
