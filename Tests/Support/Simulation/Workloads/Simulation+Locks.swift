@@ -187,7 +187,7 @@ extension Simulation {
                 self.lockHistory.recordLeaving(nonce, at: self.now - .zero)
             }
             self.deliverToAgent(host, .lock(.releaseRequested(id)))
-        // If the agent died before it noticed, an uncontained process would hold the lock for ever.
+        // If the agent died before it noticed, an uncontained process would hold the lock forever.
         case 1 where client.request.hold != .uncontained:
             self.removeLockClient(id)
             self.deliverToAgent(host, .lock(.abandoned(id)))
