@@ -36,6 +36,8 @@ package final class GuardConnectionManager: NodeGuardInterface {
 
     private struct State {
         var connection: GuardConnection?
+        /// The privileges of the guard that sent the latest hello.
+        var privileges: String?
         var isStopped = false
     }
 
@@ -126,7 +128,7 @@ package final class GuardConnectionManager: NodeGuardInterface {
 
     /// A description of the user that the guard runs as, or `nil` while disconnected.
     package var privilegeDescription: String? {
-        self.state.withLock { $0.connection }?.privilegeDescription
+        self.state.withLock { $0.connection == nil ? nil : $0.privileges }
     }
 
     /// The PID of the guard, or `nil` while disconnected.
@@ -177,6 +179,8 @@ package final class GuardConnectionManager: NodeGuardInterface {
                     if case .hello = report {
                         if let last { self.reportPreviousGuard(last) }
                         last = LastGuard(connection: connection)
+                        let privileges = connection.privilegeDescription
+                        self.state.withLock { $0.privileges = privileges }
                     }
                     self.deliver(.report(report, logPipe: pipe))
                 case .closed: return

@@ -95,7 +95,7 @@ package final class Mailbox<Message: Sendable>: Sendable {
     ///
     /// The timer runs on the receiving loop, so that it does not wake the sender.
     private func scheduleThrottledDelivery() {
-        self.loop.scheduleTask(in: self.throttleInterval) {
+        self.loop.call(after: self.throttleInterval) {
             let (hasMessages, isScheduled) = self.queue.withLock { shared in
                 shared.isThrottled = !shared.messages.isEmpty
                 guard shared.isThrottled else { return (false, false) }
@@ -118,7 +118,7 @@ package final class Mailbox<Message: Sendable>: Sendable {
             guard NIODeadline.now() < deadline else { break }
         }
         self.batch.value.messages = messages
-        self.loop.scheduleTask(in: TimeAmount(Duration.nextLoopIteration)) { self.deliver() }
+        self.loop.call(after: TimeAmount(Duration.nextLoopIteration)) { self.deliver() }
     }
 
     /// Removes and returns all queued messages.

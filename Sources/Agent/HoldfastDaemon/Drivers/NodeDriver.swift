@@ -462,7 +462,7 @@ package final class NodeDriver {
     private func scheduleStallCheck(after delay: Duration) {
         self.isStallCheckScheduled = true
         let bound = NIOLoopBound(self, eventLoop: self.loop)
-        self.loop.scheduleTask(in: .nanoseconds(delay.wholeNanoseconds)) {
+        self.loop.call(after: .nanoseconds(delay.wholeNanoseconds)) {
             let driver = bound.value
             driver.isStallCheckScheduled = false
             guard let since = driver.writingSince else { return }

@@ -11,19 +11,7 @@ final class WakeUpTimer {
     private let loop: any EventLoop
     private let wake: () -> Void
     /// The scheduled wake-up.
-    ///
-    /// A callback costs less than a scheduled task, because it has no promise.
     private var task: NIOScheduledCallback?
-
-    private struct Handler: NIOScheduledCallbackHandler, Sendable {
-        let timer: NIOLoopBound<WakeUpTimer>
-
-        func handleScheduledCallback(eventLoop: some EventLoop) {
-            let timer = self.timer.value
-            timer.task = nil
-            timer.wake()
-        }
-    }
 
     init(loop: any EventLoop, wake: @escaping () -> Void) {
         self.loop = loop
@@ -48,10 +36,11 @@ final class WakeUpTimer {
         // A minimum delay lets the loop handle pending I/O first, however many steps follow each
         // other.
         let clampedDelay = max(delay, .nextLoopIteration)
-        // Scheduling fails only after the loop has shut down.
-        self.task = try? self.loop.scheduleCallback(
-            at: .now() + .nanoseconds(clampedDelay.wholeNanoseconds),
-            handler: Handler(timer: NIOLoopBound(self, eventLoop: self.loop)))
+        let timer = NIOLoopBound(self, eventLoop: self.loop)
+        self.task = self.loop.call(after: .nanoseconds(clampedDelay.wholeNanoseconds)) {
+            timer.value.task = nil
+            timer.value.wake()
+        }
     }
 
     func cancel() {

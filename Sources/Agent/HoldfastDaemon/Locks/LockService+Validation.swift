@@ -141,16 +141,18 @@ extension LockService {
                 isPrivileged: peer.isPrivileged),
             ancestors: ProcessAncestry.ancestors(of: peer.processID), pidfds: pidfds,
             clockOffset: input.isHeldByConnection
-                ? Self.bootTimeOffset(of: "\(peer.processID)") - Self.bootTimeOffset(of: "self")
+                ? Self.bootTimeOffset(of: "\(peer.processID)") - Self.ownBootTimeOffset
                 : .zero)
     }
 
+    private static let ownBootTimeOffset = LockService.bootTimeOffset(of: "self")
+
     /// Returns the offset of `CLOCK_BOOTTIME` in the time namespace of a process (time_namespaces(7)).
     private static func bootTimeOffset(of process: String) -> Duration {
-        let lines = ProcFile.text(of: "/proc/\(process)/timens_offsets")?.split(separator: "\n")
-        let numbers = lines?.first { $0.hasPrefix("boottime") }?.split(separator: " ").compactMap {
-            Int64($0)
-        }
+        let words = ProcFile.text(of: "/proc/\(process)/timens_offsets")?.utf8
+            .split { $0 <= UInt8(ascii: " ") }
+        let numbers = words?.drop { !$0.elementsEqual("boottime".utf8) }.dropFirst().prefix(2)
+            .compactMap { Int64(Substring($0)) }
         guard let numbers, numbers.count == 2 else { return .zero }
         return .seconds(numbers[0]) + .nanoseconds(numbers[1])
     }
