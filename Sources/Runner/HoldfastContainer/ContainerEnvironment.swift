@@ -7,7 +7,7 @@ import HoldfastCore
 struct ContainerEnvironment {
     /// The variables of this process that describe the host, and would hide those of the image.
     private static let hostNames: Set = [
-        "PATH", "HOME", "USER", "LOGNAME", "SHELL", "NOTIFY_SOCKET", "WATCHDOG_PID",
+        "PATH", "HOME", "USER", "LOGNAME", "SHELL", "LANG", "NOTIFY_SOCKET", "WATCHDOG_PID",
     ]
 
     /// The contents of the file for `--env-file`.

@@ -191,7 +191,10 @@ package struct HostJobLaunchPolicy: Sendable {
     func programRules(home: String) -> ExecRestrictions {
         let names = self.allow.variables ?? (self.restrictsPrograms ? [] : nil)
         let standard =
-            ["HOME=" + home, "SHELL=/bin/sh", "USER", "LOGNAME"]
+            [
+                "HOME=" + home, "SHELL=/bin/sh", "USER", "LOGNAME",
+                "LANG=" + JobVariable.defaultLocale,
+            ]
             + (self.customSocket.map { ["HOLDFAST_SOCKET=" + $0] } ?? [])
         return ExecRestrictions(
             directories: self.allow.directories ?? [], shells: self.allow.shell ? [] : Self.shells,

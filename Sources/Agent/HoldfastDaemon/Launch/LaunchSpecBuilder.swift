@@ -256,6 +256,7 @@ package final class LaunchSpecBuilder {
             EnvironmentVariable(name: "USER", value: account.name),
             EnvironmentVariable(name: "LOGNAME", value: account.name),
             EnvironmentVariable(name: "SHELL", value: "/bin/sh"),
+            EnvironmentVariable(name: "LANG", value: JobVariable.defaultLocale),
         ]
         if let socket {
             variables.append(EnvironmentVariable(name: "HOLDFAST_SOCKET", value: socket))

@@ -4,6 +4,8 @@ package enum JobVariable {
     ///
     /// No loader or interpreter obeys such a name.
     package static let inertPrefix = "HOLDFAST_ENV_"
+    /// The value of `LANG` for a job that sets none.
+    package static let defaultLocale = "C.UTF-8"
 
     /// The variables of jobs, ticks and tasks, which a job cannot override.
     package static let reserved = [
@@ -18,6 +20,17 @@ package enum JobVariable {
         return Self.reserved.contains { name.elementsEqual($0.utf8) }
             || ["HOLDFAST_ALERT", "HOLDFAST_OLD=", "HOLDFAST_NEW=", "PORT=", "PORT_"].contains {
                 bytes.starts(with: $0.utf8)
+            }
+    }
+
+    /// Returns whether a shell accepts the name of a variable.
+    ///
+    /// dash removes other variables, such as `a.b`, from the environment.
+    package static func isShellName(_ name: String) -> Bool {
+        func isDigit(_ byte: UInt8) -> Bool { (0x30...0x39).contains(byte) }
+        return name.utf8.first.map(isDigit) == false
+            && name.utf8.allSatisfy {
+                $0 == 0x5F || isDigit($0) || (0x61...0x7A).contains($0 | 0x20)
             }
     }
 }

@@ -21,7 +21,7 @@ package struct RunEnvironment: Sendable {
 
     private static let rootEntries = [
         "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root",
-        "USER=root", "LOGNAME=root", "SHELL=/bin/sh",
+        "USER=root", "LOGNAME=root", "SHELL=/bin/sh", "LANG=" + JobVariable.defaultLocale,
     ]
 
     private let launchEntries: [String]

@@ -90,6 +90,7 @@ struct LaunchSpecBuilderTests {
             ("PATH", "/opt/app/bin:/usr/bin/", true), ("WORLD_SIZE", "2", true),
             ("WORLD_SIZE_2", "2", false), ("HTTP_PROXY", "x", true), ("HOME", "/tmp", false),
             ("LUA_INIT", "x", false), ("XDG_CONFIG_HOME", "/tmp", false), ("SHELL", "/x", false),
+            ("LANG", "../x", false), ("LANG", "C.UTF-8", true),
         ]
         for (name, value, isAllowed) in cases {
             let job = JobSpec(
