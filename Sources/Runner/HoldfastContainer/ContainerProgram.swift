@@ -131,7 +131,9 @@ package struct ContainerProgram {
             "--cgroups=disabled",
             // An image's health check would run in a systemd timer, outside the run.
             "--no-healthcheck", "--systemd=false", "--sdnotify=ignore",
-            "--log-driver=passthrough", "--image-volume=ignore",
+            "--log-driver=passthrough",
+            // Each VOLUME of the image gets an anonymous volume, which is removed with the container.
+            "--image-volume=bind",
             // A bridge would need firewall rules, which outlive the run.
             self.options.hasPrivateNetwork
                 ? "--network=slirp4netns:allow_host_loopback=true" : "--network=host",

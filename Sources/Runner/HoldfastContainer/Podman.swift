@@ -79,7 +79,7 @@ struct Podman {
 
     /// Removes a container from the image store, and returns whether it is gone.
     func remove(_ name: String) -> Bool {
-        (try? self.run(["rm", "--force", "--ignore", "--time=0", name])) == 0
+        (try? self.run(["rm", "--force", "--volumes", "--ignore", "--time=0", name])) == 0
     }
 
     /// Gives Podman a mount namespace that ends with the run, so that no mount outlives SIGKILL.

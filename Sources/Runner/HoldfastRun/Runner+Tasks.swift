@@ -19,8 +19,10 @@ extension Runner {
         case .readinessProbe(let probe), .healthProbe(let probe):
             switch probe {
             case .command(let command): self.startHelper(command, for: task)
-            case .http(let path, let port): self.startProbe(task, port: port, path: path)
-            case .tcp(let port): self.startProbe(task, port: port, path: nil)
+            case .http(let path, let port, let namesLocalhost):
+                self.startProbe(
+                    task, port: port, http: HTTPProbe(path: path, namesLocalhost: namesLocalhost))
+            case .tcp(let port): self.startProbe(task, port: port, http: nil)
             }
         case .reload(let command), .stop(let command):
             do {
@@ -55,7 +57,7 @@ extension Runner {
             .failure(at: listener)
     }
 
-    private func startProbe(_ task: RunTask, port: UInt16?, path: String?) {
+    private func startProbe(_ task: RunTask, port: UInt16?, http: HTTPProbe?) {
         guard let target = port.map({ .port($0) }) ?? self.run.plan.listener else {
             let failure = RunStepFailure(
                 "the probe names no port, and the job has no 'port' or 'socket'")
@@ -65,7 +67,7 @@ extension Runner {
             return self.answers.append(.taskFinished(task, failure))
         }
         self.probe = SocketProbe(
-            task, to: target, path: path,
+            task, to: target, http: http,
             hasProxyHeader: self.run.plan.expectsProxyHeader(at: target))
         self.advanceProbe()
     }

@@ -185,7 +185,9 @@ private struct RandomJobGenerator {
         let port = UInt16(self.next(1000) + 1)
         switch self.next(3) {
         case 0: return .command(self.command())
-        case 1: return .http(path: "/a?b=%\(self.next(100))#", port: port)
+        case 1:
+            return .http(
+                path: "/a?b=%\(self.next(100))#", port: port, namesLocalhost: self.next(2) == 0)
         default: return .tcp(port: port)
         }
     }

@@ -43,7 +43,8 @@ struct SupervisionFieldTests {
         #expect(
             plan.ready
                 == ReadinessCheck(
-                    probe: .http(path: "/up?a=1", port: 81), after: .seconds(2),
+                    probe: .http(path: "/up?a=1", port: 81, namesLocalhost: true),
+                    after: .seconds(2),
                     timeout: .seconds(60)))
         var health = HealthCheck(probe: .tcp(port: 82), watchdog: .seconds(9))
         (health.interval, health.timeout, health.retries) = (.seconds(1), .seconds(2), 4)
@@ -65,7 +66,7 @@ struct SupervisionFieldTests {
             ("ready: {tcp: 'localhost:81'}", "ready: {tcp: 81}"),
             ("ready: {http: 'http://127.0.0.1'}", "ready: {http: {path: /, port: 80}}"),
             (
-                "port: 8080\nready: {http: 'http://localhost:$PORT/a'}",
+                "port: 8080\nready: {http: 'http://127.0.0.1:$PORT/a'}",
                 "port: 8080\nready: {http: /a}"
             ),
             ("pre_start: [mountpoint, -q, /srv]", "pre_start: [{command: [mountpoint, -q, /srv]}]"),
@@ -247,5 +248,14 @@ struct SupervisionFieldTests {
         #expect(
             notes.map { $0.contains(expected ?? "") } == (expected == nil ? [] : [true]), "\(notes)"
         )
+    }
+
+    @Test(
+        "A variable that a shell drops gets a note",
+        arguments: [("shell: x", "a.b", 1), ("shell: x", "a_1", 0), ("command: [x]", "a.b", 0)])
+    func droppedVariable(command: String, name: String, count: Int) throws {
+        let notes = try Self.file("jobs: {a: {\(command), env: {\(name): c}}}").advice
+        #expect(notes.count { $0.message.contains("can drop the variable 'a.b'") } == count)
+        #expect(notes.count == count)
     }
 }

@@ -214,8 +214,10 @@ struct RunStateMachineTests {
         var run = Run { $0.job.health = HealthCheck(watchdog: .seconds(30)) }
         var triggered = run
         run.wait(.seconds(29))
-        run.notify("WATCHDOG=1")
-        run.wait(.seconds(29))
+        for text in ["WATCHDOG=1", "RELOADING=1", "READY=1"] {
+            run.notify(text)
+            run.wait(.seconds(29))
+        }
         run.notify("WATCHDOG_USEC=5000000")
         run.now += .seconds(60)
         run.wait(.seconds(4))

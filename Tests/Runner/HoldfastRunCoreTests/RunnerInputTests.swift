@@ -42,6 +42,9 @@ struct RunnerInputTests {
         #expect(throws: RunStepFailure("has a value on line 2 that is not UTF-8 text")) {
             try EnvironmentFileContents(Array("A=1\r\nSECRET=a\0b".utf8))
         }
+        #expect(throws: RunStepFailure("has a quote on line 2 that is never closed")) {
+            try EnvironmentFileContents(Array("A='1'\nB=\"open\\\"\nC=2".utf8))
+        }
     }
 
     @Test("A file replaces only the defaults, and a root hook gets only trusted files")
@@ -55,7 +58,8 @@ struct RunnerInputTests {
         let entries = environment.entries(isRootHook: true)
         #expect(
             entries.filter { !$0.hasPrefix("PATH=/usr/local/sbin:") }.sorted() == [
-                "HOLDFAST_ENV_A=env", "HOLDFAST_ENV_B=1", "HOME=/root", "LOGNAME=root",
+                "HOLDFAST_ENV_A=env", "HOLDFAST_ENV_B=1", "HOME=/root", "LANG=C.UTF-8",
+                "LOGNAME=root",
                 "SHELL=/bin/sh", "USER=root",
             ])
         let line = "echo ${A} $C $HOME B"
@@ -90,6 +94,12 @@ struct RunnerInputTests {
                 == "the HTTP probe returned status 503")
         #expect(message("-ERR 200\r\n") == "the HTTP probe got a response that is not HTTP")
         #expect(HTTPProbe(path: "/a\r\n").request(port: nil).starts(with: "GET /a%0D%0A ".utf8))
+        for (namesLocalhost, field) in [
+            (true, "Host: localhost:81"), (false, "Host: 127.0.0.1:81"),
+        ] {
+            let request = HTTPProbe(path: "/", namesLocalhost: namesLocalhost).request(port: 81)
+            #expect(String(decoding: request, as: UTF8.self).contains(field))
+        }
     }
 
     @Test(

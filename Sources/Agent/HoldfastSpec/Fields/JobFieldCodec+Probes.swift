@@ -176,7 +176,7 @@ extension JobParser {
         let port: UInt16?
         let (explicit, implicit): (String, String)
         switch probe {
-        case .http(_, let number)?:
+        case .http(_, let number, _)?:
             (port, explicit, implicit) = (number, "http: {path: …, port: 8080}", "http: /PATH")
         case .tcp(let number)?: (port, explicit, implicit) = (number, "tcp: 8080", "tcp: true")
         case .command?, nil: return

@@ -49,8 +49,10 @@ enum ProbeParser {
     static func field(for probe: Probe) -> (String, YAMLNode?) {
         switch probe {
         case .command(let words): ("command", .command(words))
-        case .http(let path, nil): ("http", .string(path))
-        case .http(let path, let port?):
+        case .http(let path, let port, namesLocalhost: true):
+            ("http", .string("http://localhost:\(port.map { "\($0)" } ?? "$PORT")\(path)"))
+        case .http(let path, nil, _): ("http", .string(path))
+        case .http(let path, let port?, _):
             ("http", .mapping([("path", .string(path)), ("port", .plain("\(port)"))]))
         case .tcp(let port): ("tcp", .plain(port.map { "\($0)" } ?? "true"))
         }
@@ -120,11 +122,12 @@ enum ProbeParser {
         let path = String(rest.dropFirst(authority.count))
         return Self.request(
             Located(value: path.hasPrefix("/") ? path : "/" + path, position: url.position),
-            port: UInt16(portText), &diagnostics)
+            port: UInt16(portText), namesLocalhost: parts[0] == "localhost", &diagnostics)
     }
 
     private static func request(
-        _ path: Located<String>, port: UInt16?, _ diagnostics: inout DiagnosticCollector
+        _ path: Located<String>, port: UInt16?, namesLocalhost: Bool = false,
+        _ diagnostics: inout DiagnosticCollector
     ) -> Probe? {
         guard path.value.hasPrefix("/") else {
             diagnostics.report(
@@ -143,6 +146,6 @@ enum ProbeParser {
                     + "characters and no spaces; percent-encode the others, as in %20")
             return nil
         }
-        return .http(path: path.value, port: port)
+        return .http(path: path.value, port: port, namesLocalhost: namesLocalhost)
     }
 }

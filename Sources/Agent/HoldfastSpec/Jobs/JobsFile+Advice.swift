@@ -78,6 +78,14 @@ extension JobsFile {
                     "\(quoted(variable.name)) looks like a secret, and 'env' is stored "
                         + "unencrypted on every voter and in backups; move it to an 'env_file'")
             }
+            if spec.command.starts(with: ["/bin/sh", "-c"]),
+                let variable = spec.environment.first(where: { !JobVariable.isShellName($0.name) })
+            {
+                add(
+                    .env,
+                    "/bin/sh can drop the variable \(quoted(variable.name)), because of its name; "
+                        + "use 'command' with a list of arguments instead of 'shell'")
+            }
             if spec.stop.grace > Self.hostStopTimeout {
                 add(
                     .stop,

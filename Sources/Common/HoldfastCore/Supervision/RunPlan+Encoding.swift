@@ -94,8 +94,8 @@ extension ByteCodec<Probe> {
         case .command(let command):
             writer.write(UInt8(1))
             ByteCodec<[String]>.command.write(&writer, command)
-        case .http(let path, let port):
-            writer.write(UInt8(2))
+        case .http(let path, let port, let namesLocalhost):
+            writer.write(UInt8(namesLocalhost ? 4 : 2))
             writer.write(path)
             writer.write(port ?? 0)
         case .tcp(let port):
@@ -103,9 +103,13 @@ extension ByteCodec<Probe> {
             writer.write(port ?? 0)
         }
     } read: { (r) throws(WireFormatError) in
-        switch try r.byte() {
+        let kind = try r.byte()
+        switch kind {
         case 1: return .command(try ByteCodec<[String]>.nonEmptyCommand.read(&r))
-        case 2: return .http(path: try r.text(limit: Limits.textBytes), port: try r.optionalPort())
+        case 2, 4:
+            return .http(
+                path: try r.text(limit: Limits.textBytes), port: try r.optionalPort(),
+                namesLocalhost: kind == 4)
         case 3: return .tcp(port: try r.optionalPort())
         default: throw .unknown
         }

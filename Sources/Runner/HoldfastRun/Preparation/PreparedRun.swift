@@ -53,6 +53,14 @@ struct PreparedRun {
             let reader = self.reader(of: file)
             self.environment.files.append(try reader.read())
         }
+        if spec.arguments.starts(with: ["/bin/sh", "-c"]),
+            let variable = self.environment.files.flatMap(\.contents.variables)
+                .first(where: { !JobVariable.isShellName($0.name) })
+        {
+            JobLogPipeWriter.write(
+                "/bin/sh can drop the variable on line \(variable.line) of an env_file, because of its "
+                    + "name; use 'command' with a list of arguments instead of 'shell'")
+        }
         if plan.usesNotifications { self.notifySocket = try NotifySocket(spec, plan) }
         try Sandbox.enter(plan, self.identity)
     }

@@ -24,9 +24,9 @@ final class SocketProbe {
     /// - Parameters:
     ///   - task: The task that the probe performs.
     ///   - target: The address to connect to.
-    ///   - path: The path of the HTTP request, or `nil` if the connection is enough.
+    ///   - http: The HTTP request, or `nil` if the connection is enough.
     ///   - hasProxyHeader: Whether the listener expects the PROXY protocol.
-    init(_ task: RunTask, to target: RunnerPlan.Listener, path: String?, hasProxyHeader: Bool) {
+    init(_ task: RunTask, to target: RunnerPlan.Listener, http: HTTPProbe?, hasProxyHeader: Bool) {
         self.task = task
         self.target = target
         var port: UInt16?
@@ -37,9 +37,7 @@ final class SocketProbe {
         case .socket(let path): self.descriptor = holdfast_run_connect_path(path)
         }
         if hasProxyHeader { self.unsent = HTTPProbe.proxyHeader }
-        guard let path else { return }
-        let http = HTTPProbe(path: path)
-        self.unsent += http.request(port: port)
+        self.unsent += http?.request(port: port) ?? []
         self.http = http
     }
 

@@ -35,7 +35,11 @@ package struct EnvironmentFileContents: Hashable, Sendable {
             } else if first == UInt8(ascii: "#") || first == UInt8(ascii: ";") {
                 while let byte = scanner.next(), !Scanner.isNewline(byte) {}
             } else if let name = scanner.name() {
-                try self.add(name, scanner.value(), line: line)
+                let value = scanner.value()
+                guard !scanner.hasOpenQuote else {
+                    throw RunStepFailure("has a quote on line \(line) that is never closed")
+                }
+                try self.add(name, value, line: line)
             } else {
                 self.ignoredLines.append(line)
             }
@@ -68,6 +72,7 @@ package struct EnvironmentFileContents: Hashable, Sendable {
         let bytes: [UInt8]
         var position = 0
         var line = 1
+        var hasOpenQuote = false
 
         private static let backslash = UInt8(ascii: "\\")
 
@@ -114,7 +119,8 @@ package struct EnvironmentFileContents: Hashable, Sendable {
 
         private mutating func appendQuoted(to value: inout [UInt8]) {
             let quote = self.next()
-            while let byte = self.next(), byte != quote {
+            while let byte = self.next() {
+                guard byte != quote else { return }
                 guard byte == Self.backslash, quote == UInt8(ascii: "\"") else {
                     value.append(byte)
                     continue
@@ -123,6 +129,7 @@ package struct EnvironmentFileContents: Hashable, Sendable {
                 if !"\"\\`$".utf8.contains(escaped) { value.append(byte) }
                 value.append(escaped)
             }
+            self.hasOpenQuote = true
         }
 
         private mutating func appendUnquoted(to value: inout [UInt8]) {

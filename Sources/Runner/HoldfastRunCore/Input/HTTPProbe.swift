@@ -6,12 +6,16 @@ package struct HTTPProbe: Sendable {
     private static let headLimit = 8192
 
     private let path: String
+    private let hostName: String
     /// The received bytes that are not part of an interim response.
     private var head: [UInt8] = []
     /// The status code of the final response, once it is known.
     private var status: Int?
 
-    package init(path: String) { self.path = path }
+    package init(path: String, namesLocalhost: Bool = false) {
+        self.path = path
+        self.hostName = namesLocalhost ? "localhost" : "127.0.0.1"
+    }
 
     /// Returns the request, whose `Host` field names `port` if there is one.
     package func request(port: UInt16?) -> [UInt8] {
@@ -23,7 +27,7 @@ package struct HTTPProbe: Sendable {
                 bytes += ((byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)).utf8
             }
         }
-        let host = port.map { "127.0.0.1:\($0)" } ?? "localhost"
+        let host = port.map { "\(self.hostName):\($0)" } ?? "localhost"
         bytes += " HTTP/1.1\r\nHost: \(host)\r\nUser-Agent: holdfast-run\r\n".utf8
         return bytes + "Accept: */*\r\nConnection: close\r\n\r\n".utf8
     }

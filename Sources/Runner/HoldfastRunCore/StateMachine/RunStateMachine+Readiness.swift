@@ -124,7 +124,12 @@ extension RunStateMachine {
         if let period = notification.watchdog {
             self.health.watchdog = period > .zero ? period : nil
         }
-        if notification.resetsWatchdog || notification.watchdog != nil { self.resetWatchdog() }
+        // The start and the end of a reload show that the job is alive, too.
+        if notification.resetsWatchdog || notification.watchdog != nil || notification.isReloading
+            || notification.isReady
+        {
+            self.resetWatchdog()
+        }
         if let extra = notification.timeoutExtension {
             let deadline = self.clock + extra
             self.readiness.deadline = max(self.readiness.deadline, deadline)
