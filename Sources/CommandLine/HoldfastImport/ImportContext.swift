@@ -1,4 +1,5 @@
 internal import HoldfastCore
+internal import HoldfastRunCore
 internal import HoldfastSpec
 internal import HoldfastSystem
 internal import SystemPackage
@@ -108,6 +109,27 @@ final class ImportContext {
         job.set("schedule.timezone", self.options.timeZone ?? "UTC", line)
         guard self.options.timeZone == nil else { return }
         job.warn(line, "This machine's time zone is unknown. Pass --timezone if it is not UTC.")
+    }
+
+    /// The machine's locale, which cron and systemd give to every program, where it is not the default.
+    private lazy var locale: [(name: String, value: String, line: InputLine)] = {
+        let files = self.host.localeFiles.map { path in
+            self.host.variables(in: path)
+                .filter { $0.name.hasPrefix("LC_") || ["LANG", "LANGUAGE"].contains($0.name) }
+                .map { ($0.name, $0.value, InputLine(file: path, number: $0.line, text: $0.entry)) }
+        }
+        return files.first { !$0.isEmpty }?.filter {
+            ($0.0, $0.1) != ("LANG", JobVariable.defaultLocale)
+        } ?? []
+    }()
+
+    /// Gives a job the machine's locale, except for the variables that it or its files set.
+    func setLocale(of job: inout ImportedJob, fileVariables: some Collection<String> = []) {
+        for (name, value, line) in self.locale
+        where job.fields["env." + name] == nil && !fileVariables.contains(name) {
+            job.setVariable(name, value, line)
+            job.note(line, "The job has this machine's locale. Install it on every host.")
+        }
     }
 
     /// Adds a job under a unique key, after removing the fields that `holdfast check` rejects.

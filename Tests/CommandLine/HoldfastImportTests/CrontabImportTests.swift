@@ -144,4 +144,44 @@ struct CrontabImportTests {
         }
         #expect(fixture.result.warningCount == warnings, "\(fixture.text)")
     }
+
+    @Test("Every format keeps the machine's locale, unless the job sets its own")
+    func locale() throws {
+        let others = ["locale": "LANG=de_DE.UTF-8\nLC_TIME=\"en_GB.UTF-8\"\nOTHER=1"]
+        for fixture in [
+            try ImportFixture(.crontab, ["-": "LC_TIME=C\n@daily a"], others: others),
+            try ImportFixture(service: "ExecStart=/opt/a\nEnvironment=LC_TIME=C", others: others),
+            try ImportFixture(
+                .supervisord, ["s.conf": "[program:a]\ncommand=/opt/a\nenvironment=LC_TIME=C"],
+                others: others),
+        ] {
+            let variables = try fixture.job("a").environment.map { "\($0.name)=\($0.value)" }
+            #expect(variables.sorted() == ["LANG=de_DE.UTF-8", "LC_TIME=C"])
+            #expect(fixture.result.warningCount == 0)
+        }
+    }
+
+    @Test(
+        "A job reads /etc/environment if that sets more than PATH",
+        arguments: [("PATH=/bin", 0), ("https_proxy=a", 1)])
+    func machineEnvironment(text: String, fileCount: Int) throws {
+        let fixture = try ImportFixture(
+            .crontab, ["cron.d/a": "@daily root a"], others: ["environment": text])
+        #expect(try fixture.job("a").plan.environmentFiles.count == fileCount)
+    }
+
+    @Test(
+        "A false guard is a failure, which gets a warning if it sends new mail",
+        arguments: [
+            ("ops", "test -s /srv/in && /opt/a", 1, true),
+            ("ops", "cd /srv && grep -q a b && /opt/a", 1, true),
+            ("''", "[ -s /srv/in ] && /opt/a", 0, true),
+            ("ops", "/opt/has-work && /opt/a", 0, true),
+            ("ops", "cd /srv && /opt/a", 0, false),
+        ])
+    func guards(recipient: String, command: String, warnings: Int, isExplained: Bool) throws {
+        let fixture = try ImportFixture(.crontab, ["-": "MAILTO=\(recipient)\n@daily " + command])
+        #expect(fixture.result.warningCount == warnings, "\(fixture.text)")
+        #expect(fixture.text.contains("the run has failed") == isExplained)
+    }
 }

@@ -59,7 +59,9 @@ struct HostileImportTests {
     @Test("Binary, oversized, empty and misencoded files give a warning and no jobs")
     func unusableFiles() throws {
         let large = [UInt8](repeating: 0x23, count: JobImporter.fileBytes + 1)
-        for bytes in [[0x7F, 0x45, 0x4C, 0x46, 0], large, [], Array("a: rm caf".utf8) + [0xE9]] {
+        for bytes in [
+            [0x7F, 0x45, 0x4C, 0x46, 0], large, [], Array("worker: rm caf".utf8) + [0xE9],
+        ] {
             let result = self.convert(.procfile, bytes)
             #expect(result.warningCount == 1)
             #expect(try JobsFile.parse(text: result.text, file: "").jobs.isEmpty)

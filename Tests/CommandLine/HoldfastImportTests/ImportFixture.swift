@@ -41,6 +41,7 @@ struct ImportFixture {
         }
         var host = ImportHostFacts.current
         (host.userName, host.timeZone) = ("alice", "Europe/Berlin")
+        (host.localeFiles, host.cronEnvironmentFile) = ([root + "/locale"], root + "/environment")
         // The other files count as root's, for any user who runs the test.
         host.read = { path throws(Errno) in
             if path.hasSuffix("private") { chmod(path, 0o600) }

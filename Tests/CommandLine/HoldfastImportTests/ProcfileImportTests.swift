@@ -33,8 +33,26 @@ struct ProcfileImportTests {
     @Test("A line of .env that would be misread gets a warning without its value")
     func environmentSyntax() throws {
         let fixture = try ImportFixture(
-            .procfile, ["Procfile": "a: b"], others: [".env": "A=hunter2 # comment"])
+            .procfile, ["Procfile": "worker: b"], others: [".env": "A=hunter2 # comment"])
         #expect(fixture.result.warningCount == 1)
         #expect(fixture.text.contains("/.env:1: A=...") && !fixture.text.contains("hunter2"))
+    }
+
+    @Test("An entry that may be a one-time command neither starts by itself nor repeats")
+    func unknownEntry() throws {
+        try ImportFixture(.procfile, ["Procfile": "worker: a\npostdeploy: b"]).expectJobs(
+            """
+            worker: {shell: a, stop: {processes: all}, directory: $DIR}
+            postdeploy: {shell: b, stop: {processes: all}, directory: $DIR, start: on-demand, restart: never}
+            """, warnings: 1)
+    }
+
+    @Test(
+        "A variable that nothing sets gets a warning",
+        arguments: [("a $HOST", 1), ("a ${HOST}", 1), ("a ${HOST:-b} $PORT $1", 0)])
+    func unsetVariable(command: String, warnings: Int) throws {
+        #expect(
+            try ImportFixture(.procfile, ["Procfile": "web: " + command]).result.warningCount
+                == warnings)
     }
 }

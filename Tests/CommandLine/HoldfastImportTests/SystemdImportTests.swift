@@ -70,7 +70,7 @@ struct SystemdImportTests {
               env_file: -$DIR/env
               pre_start: [{command: [/opt/prepare], user: root}, {command: /opt/try || true}]
               reload: {command: set -f; /opt/check && /bin/kill -USR2 $MAINPID}
-              stop: {signal: QUIT, grace: 365d}
+              stop: {command: 'exec /bin/kill -s SIGQUIT "${MAINPID}"', processes: all, grace: 365d}
               ready: {notify: true, timeout: 150s}
               health: {watchdog: 20s}
               restart: {policy: on-failure, delay: 500ms, max_delay: 500ms, limit: 3 in 10s}
@@ -81,7 +81,7 @@ struct SystemdImportTests {
               limits: {memory: 1536M, cpus: 0.5}
               capabilities: [net_bind_service]
               protect: [tmp]
-            """, warnings: 2)
+            """, warnings: 3)
     }
 
     @Test(
@@ -265,5 +265,47 @@ struct SystemdImportTests {
     func dynamicUser() throws {
         #expect(
             try ImportFixture(service: "ExecStart=/opt/a\nDynamicUser=yes").job("a").user == nil)
+    }
+
+    @Test("A service that starts at boot stays a service if it has a timer too")
+    func serviceWithTimer() throws {
+        for (service, isScheduled) in [
+            ("[Install]\nWantedBy=multi-user.target", false),
+            ("[Install]\nWantedBy=timers.target", true),
+            ("Type=oneshot\n[Install]\nWantedBy=multi-user.target", true), ("", true),
+        ] {
+            let fixture = try ImportFixture(
+                service: "ExecStart=/opt/a\n" + service,
+                others: ["a.timer": "[Timer]\nOnCalendar=daily"])
+            #expect(try (fixture.job("a").schedule != nil) == isScheduled)
+            #expect(fixture.result.warningCount == (isScheduled ? 0 : 1), "\(fixture.text)")
+        }
+    }
+
+    @Test(
+        "A wanted unit gets a warning unless it is an imported service",
+        arguments: [
+            ("[Unit]\nWants=b.service network-online.target", "", 0),
+            ("[Unit]\nWants=b.service", "Type=oneshot", 1), ("[Unit]\nWants=c.service", "", 1),
+            ("[Unit]\nWants=shop.target", "", 1),
+            ("", "Type=oneshot\n[Install]\nWantedBy=a.service", 2),
+        ])
+    func wanted(first: String, second: String, warnings: Int) throws {
+        let start = "[Service]\nExecStart=/opt/a\n"
+        let fixture = try ImportFixture(
+            .systemd, ["a.service": start + first, "b.service": start + second])
+        #expect(fixture.result.warningCount == warnings, "\(fixture.text)")
+    }
+
+    @Test(
+        "A harmless difference gets no warning",
+        arguments: [
+            "Restart=on-abnormal", "SuccessExitStatus=SIGTERM", "WorkingDirectory=-/srv",
+            "NoNewPrivileges=yes\nProtectClock=yes", "[Unit]\nConditionACPower=true",
+            "[Unit]\nRequiresMountsFor=/var/log",
+        ])
+    func harmless(lines: String) throws {
+        let fixture = try ImportFixture(service: "User=shop\nExecStart=/opt/a\n" + lines)
+        #expect(fixture.keys == ["a"] && fixture.result.warningCount == 0, "\(fixture.text)")
     }
 }

@@ -1,3 +1,4 @@
+internal import HoldfastRunCore
 internal import HoldfastShell
 
 /// Converts a crontab to one job for each entry.
@@ -117,6 +118,7 @@ struct CrontabConverter {
         self.setSchedule(times, of: &job, line)
         self.setVariables(of: &job)
         Self.comment(on: script, of: &job, line)
+        Self.commentOnGuards(in: script, of: &job, line)
         self.warnOfLostMail(from: script, of: &job, line)
 
         let shell = self.variables["SHELL"]?.value ?? "/bin/sh"
@@ -185,6 +187,13 @@ struct CrontabConverter {
         }) where !settings.contains(name) && (name, value) != ("SHELL", "/bin/sh") {
             job.setVariable(name, value, line)
         }
+        self.context.setLocale(of: &job)
+        // Cron sets its own PATH.
+        if let path = self.context.host.cronEnvironmentFile,
+            self.context.host.variables(in: path).contains(where: { $0.name != "PATH" })
+        {
+            job.set("env_file", path, InputLine(file: path), remark: "as in cron")
+        }
         guard let (recipients, line) = self.variables["MAILTO"], !recipients.isEmpty else { return }
         let sender = self.variables["MAILFROM"].map { ["-r", $0.value] } ?? []
         let addresses = recipients.parts(separatedBy: ", \t")
@@ -210,8 +219,25 @@ struct CrontabConverter {
                 "The command does nothing on a host that runs systemd. Import the package's "
                     + "timer unit instead, or remove the test of /run/systemd/system.")
         }
-        if ["[", "test", "command"].contains(words.first), words.contains("&&") {
-            job.note(line, "If the test at the start of the command is false, the run has failed.")
+    }
+
+    /// Comments on the commands before `&&`, whose silent failure cron does not report.
+    private static func commentOnGuards(
+        in script: String, of job: inout ImportedJob, _ line: InputLine
+    ) {
+        let guards = script.split(separator: "&&").dropLast().compactMap {
+            String($0).words.first?.fileName
+        }
+        let tests = "[ [[ ! test command which type grep pgrep pidof mountpoint".words
+        let hasTest = guards.contains(where: tests.contains)
+        guard hasTest || !guards.allSatisfy(Self.preparations.contains) else { return }
+        let advice =
+            "If a command before '&&' is false, the run has failed, which sends an alert. If that is "
+            + "normal, write 'if TEST; then COMMAND; fi'."
+        if hasTest, job.fields["on_failure"] != nil, !script.contains("||") {
+            job.warn(line, advice)
+        } else {
+            job.note(line, advice)
         }
     }
 

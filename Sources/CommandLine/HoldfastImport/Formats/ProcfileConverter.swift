@@ -2,6 +2,8 @@
 enum ProcfileConverter {
     /// The port of `web` in foreman and `heroku local`.
     private static let firstPort = 5000
+    /// The process types that keep running by convention.
+    private static let services = "web worker clock scheduler beat sidekiq".words
 
     /// Converts the file at position `index` among `count` files.
     static func convert(_ file: InputText, index: Int, of count: Int, _ context: ImportContext) {
@@ -47,7 +49,8 @@ enum ProcfileConverter {
             if let environment { job.set("env_file", environment, line) }
             if name != "release", let release = lastLines["release"] {
                 job.dependencies = [
-                    ImportedDependency(other: "\(index) release", line: release, isRequired: true)
+                    ImportedDependency(
+                        other: "\(index) release", line: release, strength: .required)
                 ]
             }
             let usesPort = command.contains("$PORT") || command.contains("${PORT")
@@ -58,14 +61,39 @@ enum ProcfileConverter {
             } else if usesPort {
                 job.warn(line, "Only 'web' gets a port. Set 'port', so that the job has $PORT.")
             }
+            if environment == nil, Self.readsVariable(command) {
+                job.warn(
+                    line,
+                    "The command reads a variable, but there is no .env file. Set it in 'env' or 'env_file'."
+                )
+            }
             if name == "release" || name == "migrate" {
                 job.set("restart", "never", line)
                 job.note(
                     line,
                     "The job runs once, and again when its definition changes. After you deploy "
                         + "new code, run it with 'holdfast start'.")
+            } else if !Self.services.contains(name) {
+                // It may be a command such as `postdeploy`, which can destroy data at each run.
+                job.set("start", "on-demand", line)
+                job.set("restart", "never", line)
+                job.warn(
+                    line,
+                    "A Procfile does not say whether an entry keeps running, so the job waits for "
+                        + "'holdfast start' and runs once. If it is a service, remove 'start' and 'restart'."
+                )
             }
             context.add(job)
+        }
+    }
+
+    /// Returns whether a command expands a variable that it does not set, and that no job has.
+    private static func readsVariable(_ command: String) -> Bool {
+        ("-" + command).parts(separatedBy: "$").dropFirst().contains { part in
+            let text = part.after("{") ?? part
+            let name = String(utf8: text.utf8.prefix(while: \.isWordByte))
+            return name.isVariableName && !"PORT PATH HOME USER PWD".words.contains(name)
+                && !text.hasPrefix(name + ":-") && !command.contains(name + "=")
         }
     }
 

@@ -102,6 +102,7 @@ struct SupervisordProgramConverter {
             global["environment"], self.settings.removeValue(forKey: "environment"),
         ]
         let exports = environments.compactMap(\.self).flatMap { self.setEnvironment($0) }
+        self.context.setLocale(of: &self.job)
         self.setCommand(in: directory?.value, exports: exports)
 
         if let (value, line) = self.take("umask") {

@@ -1,4 +1,5 @@
 internal import Glibc
+internal import HoldfastRunCore
 internal import HoldfastSystem
 internal import SystemPackage
 
@@ -9,6 +10,10 @@ package struct ImportHostFacts: Sendable {
     var workingDirectory = "/"
     /// The name of the machine's time zone, or `nil` if it cannot be determined.
     var timeZone: String? = "UTC"
+    /// The files that can set the machine's locale, of which the first that sets one applies.
+    var localeFiles: [String] = []
+    /// The file whose variables cron gives to every job.
+    var cronEnvironmentFile: String?
     /// Reads a file that another file refers to.
     var read: @Sendable (String) throws(Errno) -> ImportedFile = { _ throws(Errno) in
         throw .noSuchFileOrDirectory
@@ -36,6 +41,8 @@ package struct ImportHostFacts: Sendable {
     package static var current: Self {
         var host = Self()
         host.userName = Self.name(of: geteuid())
+        host.localeFiles = ["/etc/locale.conf", "/etc/default/locale"]
+        host.cronEnvironmentFile = "/etc/environment"
         host.account = { name in
             guard let entry = (getpwnam(name) ?? UInt32(name).flatMap { getpwuid($0) })?.pointee
             else { return nil }
@@ -95,6 +102,16 @@ package struct ImportHostFacts: Sendable {
     }
 
     func exists(_ path: String) -> Bool { self.resolve(path) != nil }
+
+    /// Returns the variables that an environment file sets, or none if it cannot be read.
+    func variables(in path: String) -> [EnvironmentFileContents.Variable] {
+        (try? EnvironmentFileContents(self.read(path).bytes))?.variables ?? []
+    }
+
+    /// Returns whether systemd starts a unit at each boot of this machine.
+    func isEnabled(_ unit: String) -> Bool {
+        !self.glob("/etc/systemd/system/*.wants/" + unit).isEmpty
+    }
 
     /// Returns whether a file exists and is the user's own, or its modes let the user read it.
     func isReadable(_ path: String, by user: String) -> Bool {

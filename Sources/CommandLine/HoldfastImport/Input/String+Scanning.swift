@@ -1,3 +1,5 @@
+internal import HoldfastCore
+
 /// Text operations that work on bytes, as the programs whose files are imported do.
 ///
 /// Swift's characters would merge a delimiter with a combining mark that follows it.
@@ -21,9 +23,7 @@ extension String {
     }
 
     /// Whether a shell accepts this text as the name of a variable.
-    var isVariableName: Bool {
-        self.utf8.first?.isDigit == false && self.utf8.allSatisfy(\.isWordByte)
-    }
+    var isVariableName: Bool { JobVariable.isShellName(self) }
 
     /// The text without a matching pair of quotes around it.
     var unquoted: String {

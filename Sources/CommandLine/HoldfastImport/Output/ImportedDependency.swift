@@ -1,12 +1,20 @@
 /// A start order between two services, which becomes `depends_on` if one requires the other.
 struct ImportedDependency {
+    enum Strength {
+        /// The job cannot work without the other one.
+        case required
+        /// Each start of the job also starts the other one.
+        case wanted
+        /// The job only starts after the other one.
+        case ordered
+    }
+
     /// The `id` of the other job.
     var other: String
     var line: InputLine
     /// Whether the other job waits for this one.
     var isReversed = false
-    /// Whether the job cannot work without the other one.
-    var isRequired = false
+    var strength: Strength
     /// Whether systemd started the other one along with this one, on the same machine.
     var isUnit = false
 
@@ -16,13 +24,26 @@ struct ImportedDependency {
         let indices = Dictionary(enabled.map { (jobs[$0].id, $0) }, uniquingKeysWith: min)
         var edges: [Int: [Int]] = [:]
         // A required dependency also settles a mere order between the same jobs.
-        for isRequired in [true, false] {
+        for strength in [Strength.required, .wanted, .ordered] {
             for (index, dependency) in enabled.flatMap({ index in
-                jobs[index].dependencies.filter { $0.isRequired == isRequired }.map { (index, $0) }
+                jobs[index].dependencies.filter { $0.strength == strength }.map { (index, $0) }
             }) {
                 let line = dependency.line
                 let other = indices[dependency.other]
                 let (from, to) = dependency.isReversed ? (other, Optional(index)) : (index, other)
+                guard strength != .wanted else {
+                    // A service is already running whenever it is wanted.
+                    let isService =
+                        to.map { jobs[$0].isLongRunning && !jobs[$0].isScheduled } ?? false
+                    if !isService {
+                        jobs[index].warn(
+                            line,
+                            "Each start of one unit also started the other, but a job starts nothing "
+                                + "else. Import a service too, or add a one-time command to the job."
+                        )
+                    }
+                    continue
+                }
                 guard let from, let to, !jobs[to].isScheduled, !jobs[to].isTemplate else {
                     let advice =
                         other == nil
@@ -30,7 +51,7 @@ struct ImportedDependency {
                             + "check for the other one in 'pre_start'."
                         : "A job cannot wait for a scheduled job or a template. Check for its "
                             + "result in 'pre_start'."
-                    if dependency.isRequired {
+                    if strength == .required {
                         jobs[index].warn(line, advice)
                     } else {
                         jobs[index].note(line, advice)
@@ -39,7 +60,7 @@ struct ImportedDependency {
                 }
                 guard !edges[from, default: []].contains(to) else { continue }
                 if dependency.isUnit, !jobs[to].isLongRunning { jobs[to].ranAtBoot = true }
-                guard isRequired else {
+                guard strength == .required else {
                     jobs[index].warn(
                         line,
                         "The jobs now start in any order, because 'depends_on' would also keep one "

@@ -12,7 +12,8 @@ struct ImportedJobsFormatter {
     private static let introduction = """
         Each job in this file will run ONCE IN THE CLUSTER, not on every machine. Leave work that \
         every machine needs, such as logrotate and sysstat, where it is. Disable the originals \
-        before you apply the file, or both will run.
+        before you apply the file, or both will run. Files do not move with a job, so keep its data \
+        on shared storage, or pin it with 'hosts.require'.
         """
     private static let lineWidth = 100
     /// The maximum size of all warnings and notes, and of all jobs that are commented out.

@@ -32,7 +32,7 @@ enum SharedMachineCheck {
             }
             for name in job.fields["env_file"]?.value.texts ?? [] {
                 let path = name.after("-") ?? name
-                let values = environments[path] ?? Self.values(in: path, context.host)
+                let values = environments[path] ?? context.host.variables(in: path).map(\.value)
                 environments[path] = values
                 mentions += values.map { ($0, InputLine(file: path)) }
             }
@@ -74,10 +74,6 @@ enum SharedMachineCheck {
     private static func isExamined(_ field: String) -> Bool {
         ["command", "shell"].contains(field) || field.hasPrefix("env.")
             || field.hasPrefix("pre_start.")
-    }
-
-    private static func values(in path: String, _ host: ImportHostFacts) -> [String] {
-        (try? EnvironmentFileContents(host.read(path).bytes))?.variables.map(\.value) ?? []
     }
 
     // MARK: Addresses, files and processes

@@ -58,12 +58,11 @@ extension SystemdServiceConverter {
         ] where !self.isOneShot {
             var commands = self.commands(name)
             guard let line = commands.first?.line else { continue }
-            if commands.count == 1, let signal = commands[0].signal {
-                // A signal such as QUIT may be meant only for the main process.
-                let usual = self.job.fields["stop.signal"]?.value.texts.first ?? "TERM"
-                if name == "ExecStop", !usual.hasSuffix(signal), !signal.hasSuffix(usual) {
-                    self.job.fields["stop.processes"] = nil
-                }
+            // systemd sends its own signal after any stop command.
+            let usual = self.job.fields["stop.signal"]?.value.texts.first ?? "TERM"
+            if commands.count == 1, let signal = commands[0].signal,
+                name == "ExecReload" || signal == usual || (signal, usual) == ("15", "TERM")
+            {
                 self.job.set(signalPath, signal, line)
                 continue
             }

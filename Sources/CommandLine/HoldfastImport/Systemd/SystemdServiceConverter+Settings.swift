@@ -184,7 +184,7 @@ extension SystemdServiceConverter {
             }
         }
         guard let state = self.job.fields["state_directory"] else { return }
-        self.job.note(
+        self.job.warn(
             state.line,
             "The directory's contents do not move with the job. Use shared storage, or pin the "
                 + "job with 'hosts.require'.")
@@ -249,6 +249,14 @@ extension SystemdServiceConverter {
             }
         }
         self.convertCapabilities()
+        guard !self.isRoot, protections.contains("privileges"),
+            self.job.fields["capabilities"]?.value.texts.isEmpty != false
+        else { return }
+        for name in "KernelTunables KernelModules Clock Hostname".words {
+            guard let directive = self.takeIfTrue("Protect" + name) else { continue }
+            self.job.note(
+                directive.line, "The job has no privileges, so it cannot change this anyway.")
+        }
     }
 
     /// Sets `capabilities`, which is both the ambient set and the bounding set.
@@ -305,7 +313,14 @@ extension SystemdServiceConverter {
                 SystemdSyntax.boolean(directive.value) == false
                 && directive.value != "0" && directive.name != "SendSIGKILL"
             let isAboutTimer = unit.name.hasSuffix(".timer") && directive.section == "Unit"
-            if isOff || isAboutTimer {
+            // The boot fails without these file systems.
+            let isMounted =
+                directive.name.hasSuffix("MountsFor")
+                && directive.value.words.allSatisfy { path in
+                    ["/etc/", "/run/", "/tmp/", "/usr/", "/var/log/", "/var/run/", "/var/tmp/"]
+                        .contains(where: (path + "/").hasPrefix)
+                }
+            if isOff || isAboutTimer || isMounted {
                 self.job.note(directive.line, Self.unneededAdvice)
             } else if let entry, !Self.advice[entry].isWarning {
                 self.job.note(directive.line, Self.advice[entry].text)

@@ -8,6 +8,22 @@ extension SystemdServiceConverter {
     /// The fields below `schedule` for one trigger of a timer, beginning with the trigger.
     typealias ScheduleFields = [(name: String, value: String, line: InputLine)]
 
+    /// Returns whether the unit is a service that also starts without its timers, and warns of them.
+    func startsAtBoot(despite timers: [SystemdUnit]) -> Bool {
+        let host = self.context.host
+        guard self.isEnabled, !self.isOneShot,
+            host.isEnabled(self.unit.name) || !timers.contains(where: { host.isEnabled($0.name) })
+        else { return false }
+        for timer in timers {
+            self.job.warn(
+                timer.origin,
+                "The service can start at boot, so it stays a service and the timer is left out. If it "
+                    + "must run only on this schedule, remove its [Install] section and import again."
+            )
+        }
+        return true
+    }
+
     /// Returns a schedule for each recurring trigger of the timers.
     func convertTimers(_ timers: [SystemdUnit]) -> [ScheduleFields] {
         var schedules: [ScheduleFields] = []
@@ -42,8 +58,11 @@ extension SystemdServiceConverter {
             }
             for directive in triggers
             where !directive.name.hasPrefix("OnUnit") && directive.name != "OnCalendar" {
-                if recurring.contains(where: { $0.name != "OnCalendar" }) {
-                    self.job.note(directive.line, "The first run is at the next tick instead.")
+                if !recurring.isEmpty {
+                    self.job.note(
+                        directive.line,
+                        "The job runs at its ticks, which do not depend on the boot. See 'holdfast next'."
+                    )
                 } else {
                     self.job.warn(
                         directive.line,

@@ -23,7 +23,7 @@ final class SystemdServiceConverter {
     /// Whether the unit belongs to a user's service manager.
     private let isUserUnit: Bool
     /// Whether `systemctl enable` makes the unit start at every boot.
-    private let isEnabled: Bool
+    let isEnabled: Bool
 
     init(_ unit: SystemdUnit, _ context: ImportContext) {
         self.unit = unit
@@ -34,7 +34,7 @@ final class SystemdServiceConverter {
         self.job.isTemplate = unit.isTemplate
         self.isUserUnit = context.host.absolute(unit.origin.file).contains("/systemd/user/")
         self.isEnabled = ["WantedBy", "RequiredBy", "UpheldBy"].contains {
-            unit.peek("Install." + $0) != nil
+            unit.peek("Install." + $0).map { $0.value != "timers.target" } ?? false
         }
         if self.isUserUnit { self.job.serviceManagerUser = self.managerUser }
     }
@@ -57,13 +57,14 @@ final class SystemdServiceConverter {
         self.convertDirectories()
         self.convertSandbox()
         self.convertSimpleDirectives()
-        let schedules = self.convertTimers(timers)
+        let schedules = self.startsAtBoot(despite: timers) ? [] : self.convertTimers(timers)
         if self.unit.peek("Service.KillMode")?.value ?? "control-group" == "control-group" {
             self.job.set("stop.processes", "all", self.unit.origin, remark: "as in systemd")
         }
         self.removeStalePIDFile()
         self.convertCommands()
         self.warnOfRootHooks()
+        self.context.setLocale(of: &self.job, fileVariables: self.fileVariables.keys)
         self.convertLifecycle(isScheduled: !schedules.isEmpty)
         if self.job.isTemplate {
             let instance = self.unit.take("Install.DefaultInstance")?.value ?? ""
@@ -226,7 +227,7 @@ final class SystemdServiceConverter {
                 if path == "user" { self.user = value }
                 if path == "directory", let optional = value.after("-") {
                     value = optional
-                    self.job.warn(
+                    self.job.note(
                         directive.line,
                         "The directory is no longer optional. Create it on every host.")
                 }
@@ -270,7 +271,8 @@ final class SystemdServiceConverter {
             }
             guard let contents = try? EnvironmentFileContents(bytes) else {
                 throw UnconvertibleValue(
-                    "The file is not text, or has too many variables. Correct it.")
+                    "The file is not text, has an open quote, or has too many variables. Correct it."
+                )
             }
             for variable in contents.variables {
                 self.fileVariables[variable.name] = variable.value
@@ -299,22 +301,31 @@ final class SystemdServiceConverter {
 
     // MARK: Other units
 
+    /// Returns whether a unit is one of the targets of systemd.special(7) that mark a stage of the boot.
+    private static func isBootStage(_ name: String) -> Bool {
+        let stages = """
+            network network-online network-pre nss-lookup nss-user-lookup local-fs local-fs-pre remote-fs \
+            remote-fs-pre time-set time-sync sysinit basic sockets timers paths syslog multi-user default
+            """
+        return name.before(".target").map(stages.words.contains) ?? false
+    }
+
     private func convertDependencies() {
-        // Wants= only starts the other unit too, and every job is started.
-        for directive in self.unit.takeAll("Unit.Wants")
-        where !directive.value.words.allSatisfy({ $0.hasSuffix(".target") }) {
-            self.job.note(directive.line, Self.unneededAdvice)
-        }
-        for kind in SystemdUnit.dependencies + ["RequiredBy"] {
-            let section = kind == "RequiredBy" ? "Install." : "Unit."
-            self.each(self.unit.takeAll(section + kind)) { directive throws(UnconvertibleValue) in
-                // Targets, such as network.target, are stages of the boot.
-                for name in directive.value.words where !name.hasSuffix(".target") {
+        for kind in SystemdUnit.dependencies + ["RequiredBy", "WantedBy"] {
+            let isReversed = kind == "Before" || kind.hasSuffix("By")
+            let strength: ImportedDependency.Strength =
+                kind.hasPrefix("Want")
+                ? .wanted : kind == "After" || kind == "Before" ? .ordered : .required
+            let key = (kind.hasSuffix("By") ? "Install." : "Unit.") + kind
+            self.each(self.unit.takeAll(key)) { directive throws(UnconvertibleValue) in
+                for name in directive.value.words {
+                    // A target of the application's own can start any units.
+                    let startsUnits = !isReversed && strength != .ordered && !Self.isBootStage(name)
+                    guard !name.hasSuffix(".target") || startsUnits else { continue }
                     self.job.dependencies.append(
                         ImportedDependency(
                             other: try self.expand(name, directive.line), line: directive.line,
-                            isReversed: kind == "Before" || kind == "RequiredBy",
-                            isRequired: kind != "After" && kind != "Before", isUnit: true))
+                            isReversed: isReversed, strength: strength, isUnit: true))
                     guard kind == "BindsTo" else { continue }
                     self.job.warn(
                         directive.line,
@@ -349,6 +360,8 @@ final class SystemdServiceConverter {
                 words = ["test"] + (isNegated ? ["!"] : []) + [option, value]
             } else if name == "PathIsMountPoint", value.hasPrefix("/"), !isNegated {
                 words = ["mountpoint", "-q", value]
+            } else if name == "ACPower", SystemdSyntax.boolean(value) == true {
+                return self.job.note(directive.line, "The job also runs on battery power.")
             } else {
                 throw UnconvertibleValue(
                     "The job runs without this condition. Check it in 'pre_start', or select "
@@ -461,6 +474,8 @@ final class SystemdServiceConverter {
                 guard let code = Int(word) ?? names.firstIndex(of: word).map({ $0 + 64 }),
                     (0...255).contains(code)
                 else {
+                    // These are successes by default, so naming them changes nothing.
+                    if "HUP INT TERM PIPE".words.contains(word.after("SIG") ?? word) { continue }
                     self.job.warn(
                         directive.line,
                         "A signal counts as a failure unless Holdfast sent it to stop the job. "
@@ -490,11 +505,13 @@ final class SystemdServiceConverter {
             "on-abort": "on-failure", "on-watchdog": "on-failure",
         ]
         let policy = policies[value] ?? fallback
-        if value != "no", policy != value {
-            self.job.warn(
-                line,
-                "Holdfast has no such policy, so the job has '\(policy)'. Use 'success_codes' "
-                    + "for exit statuses that are no failure.")
+        let advice =
+            "Holdfast has no such policy, so the job has '\(policy)'. Use 'success_codes' "
+            + "for exit statuses that are no failure."
+        if value == "on-abnormal", !self.isOneShot {
+            self.job.note(line, advice)
+        } else if value != "no", policy != value {
+            self.job.warn(line, advice)
         }
         var details: [(path: String, text: String, line: InputLine)] = []
         if policy != fallback {
