@@ -9,6 +9,10 @@ enum MembershipFormatter {
     /// The hint for a host that is not in a cluster.
     static let createOrJoinHint =
         "run 'holdfast init NAME' to create one, or 'holdfast join' with an invitation"
+    /// The state of a host without a configuration, which it also has between two attempts to join.
+    static let outsideCluster = "this host is not in a cluster, or is still joining one"
+    static let waitOrJoinHint =
+        "wait for 'holdfast join' if it is running. Otherwise, " + Self.createOrJoinHint
 
     /// Returns a summary such as "3 hosts, 3 voters: h1 h2 h3; tolerates one failure".
     ///

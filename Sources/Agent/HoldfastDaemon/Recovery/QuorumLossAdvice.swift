@@ -63,6 +63,11 @@ enum QuorumLossAdvice {
 extension APIFailure {
     /// Returns the error for a request that had no effect because this host has no quorum.
     static func noQuorum(_ summary: String, _ status: NodeStatus, next: String? = nil) -> Self {
+        guard status.session != .forming else {
+            return APIFailure(
+                status: 503, summary: summary, why: MembershipFormatter.outsideCluster,
+                next: MembershipFormatter.waitOrJoinHint, exit: .unavailable)
+        }
         if let cause = EngineAdvice.cause(ofOutage: status) {
             return APIFailure(
                 status: 503, summary: summary, why: cause,

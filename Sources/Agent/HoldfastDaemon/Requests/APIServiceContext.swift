@@ -87,6 +87,7 @@ struct APIServiceContext {
         let (status, voters) = (
             self.node.cache.health.status, self.node.cache.configuration?.voters ?? []
         )
+        guard status.session != .forming else { return .noQuorum(summary, status) }
         guard !status.quorum.isAvailable else {
             return APIFailure(
                 status: 503, summary: summary,
@@ -120,11 +121,6 @@ struct APIServiceContext {
         switch response {
         case .noQuorum:
             if let failure = self.removedHostError(summary) { return failure }
-            if self.node.cache.health.status.session == .forming {
-                return APIFailure(
-                    status: 503, summary: summary, why: "this host is not in a cluster",
-                    next: MembershipFormatter.createOrJoinHint, exit: .unavailable)
-            }
             return .noQuorum(summary, self.node.cache.health.status, next: next)
         case .refused(.tooLarge, _), .entry(_, .tooLarge?):
             return APIFailure(

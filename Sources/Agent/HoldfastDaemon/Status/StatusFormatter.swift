@@ -26,7 +26,7 @@ package enum StatusFormatter {
         }
         switch status.session {
         case .forming:
-            return "this host is not in a cluster: \(MembershipFormatter.createOrJoinHint)"
+            return "\(MembershipFormatter.outsideCluster): \(MembershipFormatter.waitOrJoinHint)"
         case .noGuard: return "no guard: this host cannot run jobs until holdfast-guard is started"
         case .opening, .ending, .serving: break
         }

@@ -11,7 +11,8 @@ struct DoctorCommand: ParsableCommand {
         discussion: """
             The command tests the kernel, the clocks, the disk and the host configuration, and \
             queries the agent if one is running. The agent tests the store, if the host configuration \
-            names it. The command changes nothing. \
+            names it. The command also names the jobs that use a library which an update has replaced. \
+            It changes nothing. \
             Each check reports ok, warn or fail.
 
             EXIT STATUS:
@@ -65,6 +66,7 @@ struct DoctorCommand: ParsableCommand {
             // The file of a remote agent is not on this machine.
             if (try? self.connection.localClient(for: "check")) != nil {
                 file = status.configurationFile
+                probe.replacedFiles = (try? self.jobs(on: status.host)).map(ReplacedFileScan.init)
             }
             do {
                 probe.engine = try self.connection.client().send(.checkEngine).findings
@@ -92,6 +94,17 @@ struct DoctorCommand: ParsableCommand {
         guard !findings.contains(where: { $0.state == .failure }) else {
             throw ExitCode(ExitStatusCode.negative.rawValue)
         }
+    }
+
+    /// Returns the names of a host's running jobs by their main processes.
+    private func jobs(on host: String) throws -> [Int32: String] {
+        var jobs: [Int32: String] = [:]
+        try self.connection.client().forEachPage(matching: nil) { page in
+            for job in page where job.host == host && job.lock == nil {
+                if let pid = job.pid { jobs[pid] = job.key }
+            }
+        }
+        return jobs
     }
 
     static func lines(_ findings: [DoctorFinding], _ guarantee: String, _ style: TerminalStyle)

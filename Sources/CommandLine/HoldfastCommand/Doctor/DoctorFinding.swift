@@ -40,13 +40,32 @@ extension DoctorMeasurements {
     private static let minOpenFiles = 4096
 
     package var findings: [DoctorFinding] {
-        self.machineFindings + self.configurationFindings
+        self.machineFindings + self.configurationFindings + self.libraryFindings
             + self.engine.map {
                 DoctorFinding(
                     "engine", .init(rawValue: $0.state) ?? .warning, $0.text, next: $0.hint)
             }
             + self.warnings.map { DoctorFinding("agent", .warning, $0) }
             + self.problems.map { DoctorFinding("agent", .failure, $0.text, next: $0.hint) }
+    }
+
+    private var libraryFindings: [DoctorFinding] {
+        guard let scan = self.replacedFiles else { return [] }
+        let subject = "libraries"
+        let findings = scan.files.sorted { $0.key < $1.key }.map { job, file in
+            DoctorFinding(
+                subject, .warning, "'\(job)' still uses \(file), which was replaced or deleted",
+                next: "if it is a service, run 'holdfast restart \(shell: job)'")
+        }
+        guard scan.isComplete else {
+            return findings + [
+                DoctorFinding(
+                    subject, .warning, "the jobs of other users were not checked",
+                    next: "run 'holdfast doctor' as root")
+            ]
+        }
+        return findings.isEmpty
+            ? [DoctorFinding(subject, .ok, "no job uses a replaced library")] : findings
     }
 
     private var configurationFindings: [DoctorFinding] {

@@ -69,6 +69,8 @@ package struct DoctorMeasurements: Equatable, Sendable {
     package var address: String?
     /// The results of the agent's checks of its external store.
     package var engine: [EngineCheckDocument.Finding] = []
+    /// The replaced files that this machine's jobs use, or `nil` if its jobs are unknown.
+    package var replacedFiles: ReplacedFileScan?
     /// The result of checking the host configuration, or `nil` if this machine has none.
     var configuration: HostConfigurationCheck?
 

@@ -158,10 +158,17 @@ struct EachCommand: TimeLimitedCommand, Sendable {
         }
     }
 
+    /// The options with the current directory as the default, because the input can name files in it.
+    private var localOptions: JobOptions {
+        var options = self.options
+        options.directory = options.directory ?? "."
+        return options
+    }
+
     func run() throws {
         do {
             // Invalid options are reported once, not for each line.
-            _ = try self.options.makeJob(self.command)
+            _ = try self.localOptions.makeJob(self.command)
             Output.warnOfDaemon(in: self.command)
             Output.noteLiteralVariables(in: self.command, self.options.environment)
             if let column = EachTemplate(self.command).columnPlaceholder {
@@ -206,7 +213,7 @@ struct EachCommand: TimeLimitedCommand, Sendable {
             throw InvalidLine(reason: "the line is not valid UTF-8")
         }
         do {
-            var spec = try self.options.makeJob(
+            var spec = try self.localOptions.makeJob(
                 EachTemplate(self.command).command(for: line, number: number, slot: slot),
                 Placement(require: [Label(name: "host", value: host)])
             ).spec()

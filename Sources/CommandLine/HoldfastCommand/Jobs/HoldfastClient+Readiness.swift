@@ -94,8 +94,6 @@ extension HoldfastClient {
         let key = TerminalSanitizer.shellQuote(document.key)
         if document.phase.isWaiting, let last = document.last, last.failedBeforeReady {
             return "\(key) \(Formatting.outcome(last)); retrying"
-                + (last.launchFailure == .directory
-                    ? " ('run' uses the current directory unless you pass --directory)" : "")
         }
         guard elapsed >= Self.progressDelay, let reason = document.reason else { return nil }
         if document.waitingFor != nil { return "\(key) is \(reason)" }

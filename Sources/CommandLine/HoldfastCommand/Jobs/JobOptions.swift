@@ -22,7 +22,9 @@ struct JobOptions: ParsableArguments {
     var environmentFiles: [String] = []
 
     @Option(
-        help: .init("The working directory. (default: the current directory)", valueName: "path"),
+        help: .init(
+            "The working directory. (default: /, or the current directory for 'each')",
+            valueName: "path"),
         completion: .directory)
     var directory: String?
 
@@ -70,7 +72,7 @@ struct JobOptions: ParsableArguments {
             environment: variables.values.sorted {
                 ByteEqualString($0.name) < ByteEqualString($1.name)
             },
-            directory: try self.directory.map(Self.absolutePath) ?? Self.currentDirectory(),
+            directory: try self.directory.map(Self.absolutePath),
             user: self.user, group: self.group,
             placement: placement,
             restart: RestartPolicy(condition: restart),
@@ -92,13 +94,14 @@ struct JobOptions: ParsableArguments {
     static func absolutePath(_ path: String) throws(CommandFailure) -> String {
         if path.hasPrefix("/") { return path }
         let directory = try Self.currentDirectory()
+        guard path != "." else { return directory }
         let relative = path.hasPrefix("./") ? String(path.dropFirst(2)) : path
         return directory == "/" ? "/\(relative)" : "\(directory)/\(relative)"
     }
 
-    static func currentDirectory() throws(CommandFailure) -> String {
+    private static func currentDirectory() throws(CommandFailure) -> String {
         try UTF8Input.currentDirectory(
-            next: "use --directory, and give the command as an absolute path")
+            next: "give the command and --directory as absolute paths")
     }
 
     private static func parseValue(_ text: String, of attribute: ProcessAttribute) throws -> Int32 {

@@ -20,8 +20,8 @@ struct RunCommand: ParsableCommand {
             created it. A job from a jobs file is never replaced.
 
             The job can run on any eligible host, and no files are copied. A program name is \
-            looked up in that host's PATH. A relative path is resolved against your current \
-            directory.
+            looked up in that host's PATH. A relative path of a program is resolved against your \
+            current directory. The job starts in /, unless you pass --directory.
 
             Holdfast cannot stop work that the command hands to a daemon or another machine, as \
             'docker run' and 'ssh' do. Two copies of such work can run at once.

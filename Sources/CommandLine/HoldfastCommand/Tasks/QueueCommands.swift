@@ -113,7 +113,7 @@ struct QueueAddCommand: ParsableCommand {
 
     @Option(
         help: .init(
-            "The working directory, unless the queue sets one. (default: the current directory)",
+            "The working directory, unless the queue sets one. (default: /)",
             valueName: "path"), completion: .directory)
     var directory: String?
 
@@ -177,7 +177,6 @@ struct QueueAddCommand: ParsableCommand {
             var whole = request
             (whole.command, whole.arguments) = (self.command, nil)
             if program.contains("/") { whole.command?[0] = try JobOptions.absolutePath(program) }
-            whole.directory = try request.directory ?? JobOptions.currentDirectory()
             do {
                 let task = try send(whole)
                 Output.warnOfDaemon(in: self.command)

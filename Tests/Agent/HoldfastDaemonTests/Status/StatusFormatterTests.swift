@@ -43,7 +43,9 @@ struct StatusFormatterTests {
             text: "disk writes are stalled; 2 jobs frozen"),
         SummaryRow(
             reachableVoters: 0, voterCount: 0, session: .forming,
-            text: "this host is not in a cluster: run 'holdfast init NAME' to create one, or "
+            text:
+                "this host is not in a cluster, or is still joining one: wait for 'holdfast join' if it is "
+                + "running. Otherwise, run 'holdfast init NAME' to create one, or "
                 + "'holdfast join' with an invitation"),
         SummaryRow(
             session: .noGuard,

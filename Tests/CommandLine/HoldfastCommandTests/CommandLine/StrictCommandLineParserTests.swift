@@ -50,8 +50,8 @@ struct StrictCommandLineParserTests {
         #expect(Self.isUsageError(variable, "HOLDFAST_SOCKET, $'/tmp/\\xe9', is not UTF-8"))
         let script = """
             cd "$(mktemp -d)" && D=$(printf 'd\\351') && mkdir "$D" && cd "$D" || exit 1
-            \(CommandOutput.programDirectory)/holdfast run r --socket /tmp/no-such.sock -- sleep 1; S=$?
-            \(CommandOutput.programDirectory)/holdfast run r --socket /tmp/no-such.sock --directory / -- sleep 1
+            \(CommandOutput.programDirectory)/holdfast run r --socket /tmp/no-such.sock --directory . -- sleep 1; S=$?
+            \(CommandOutput.programDirectory)/holdfast run r --socket /tmp/no-such.sock -- sleep 1
             echo $S $?
             """
         let directory = try TestProcess(["/bin/sh", "-c", script]).waitForExit()

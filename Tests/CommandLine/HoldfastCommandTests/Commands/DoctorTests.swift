@@ -1,3 +1,4 @@
+import Foundation
 import HoldfastCommand
 import Testing
 
@@ -69,5 +70,32 @@ struct DoctorTests {
         #expect(probe.guarantee.contains("except when a process detaches"))
         (probe.isVirtual, probe.hasVMClock) = (true, false)
         #expect(probe.guarantee.contains(", or after a VM pause longer than the lease. "))
+    }
+
+    @Test("A job is named if one of its processes uses a replaced file")
+    func replacedFile() throws {
+        // The scan ignores temporary directories.
+        let program =
+            FileManager.default.currentDirectoryPath + "/.build/replaced-" + UUID().uuidString
+        try Data(contentsOf: URL(fileURLWithPath: "/bin/sh")).write(
+            to: URL(fileURLWithPath: program))
+        defer { unlink(program) }
+        chmod(program, 0o700)
+        let (process, input, output) = (Process(), Pipe(), Pipe())
+        process.executableURL = URL(fileURLWithPath: "/bin/sh")
+        process.arguments = ["-c", "\"$0\" -c 'echo; read line'; true", program]
+        (process.standardInput, process.standardOutput) = (input, output)
+        try process.run()
+        defer { input.fileHandleForWriting.write(Data("\n".utf8)) }
+        try #require(!output.fileHandleForReading.availableData.isEmpty)
+
+        var probe = Self.healthyProbe
+        probe.replacedFiles = ReplacedFileScan(jobs: [process.processIdentifier: "web"])
+        #expect(Self.states(probe)["libraries"] == .ok)
+        unlink(program)
+        probe.replacedFiles = ReplacedFileScan(jobs: [process.processIdentifier: "web"])
+        #expect(
+            probe.findings.last?.found
+                == "'web' still uses \(program), which was replaced or deleted")
     }
 }
