@@ -26,7 +26,7 @@ extension Limits {
     /// The maximum number of variables in a job's `env`.
     ///
     /// The rest of `environmentCount` is reserved for the variables that Holdfast adds at launch.
-    package static let jobEnvironmentCount = 1000
+    package static let jobEnvironmentCount = 960
     /// The maximum number of arguments in `on_failure`, `on_recovery` or `renumbered`.
     ///
     /// It leaves room for the arguments that Holdfast adds.

@@ -57,7 +57,7 @@ struct JobLimitTests {
         LimitCase(testDescription: "arguments", limit: 1024, error: "more than 1024 words") {
             "command: \(Self.words($0))"
         },
-        LimitCase(testDescription: "variables", limit: 1000, error: "more than 1000 variables") {
+        LimitCase(testDescription: "variables", limit: 960, error: "more than 960 variables") {
             "command: [/bin/true], on_failure: x, number: {of: n, renumbered: [/bin/true]}, env: {"
                 + (0..<$0).map { "V\($0): x" }.joined(separator: ",") + "}"
         },
