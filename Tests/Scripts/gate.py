@@ -31,6 +31,7 @@ PROGRAMS = ["Package.swift", "units/dependencies.txt", "units/package", "units/P
               if path.is_dir() and path.name != "Documentation")]
 PACKAGED = ["LICENSE", "Sources", "units", "examples"]
 MACHINES = [*PACKAGED, "Tests/Scripts/systemd-machines.sh"]
+ANSIBLE = [*MACHINES, "Tests/Scripts/ansible-control-node.sh"]
 SIMULATOR = [f"Tests/Support/{name}"
              for name in ("Simulation", "Linearizability", "MemoryStore", "ModelChecking", "holdfast-simulate")]
 HARNESS = ["Tests/Support", "Tests/Golden", "Tests/Scripts/port-test-peer", "units", "examples"]
@@ -92,7 +93,7 @@ def script(stage, command, inputs=(), builds=("package",), weight=1):
 def script_phases():
     deb, programs = f"{PACKAGE}/*.deb", '"$HOLDFAST_PROGRAMS"'
     return {
-        "package": [script("compute", f"ls -l {deb} {PACKAGE}/*.tar.gz", weight=0)],
+        "package": [script("compute", f"ls -l {deb} {PACKAGE}/*.rpm {PACKAGE}/*.tar.gz", weight=0)],
         "mutants": [script("compute", "Tests/Scripts/run-mutants", [*SIMULATOR, "Tests/ReleaseGate/Mutants"], ())],
         "models": [
             script("compute", ".build/release/holdfast-simulate explore all", SIMULATOR, ("simulator",)),
@@ -107,9 +108,12 @@ def script_phases():
         "install": [
             script("quiet", f"Tests/Scripts/check-package {deb}", MACHINES),
             script("quiet", f"Tests/Scripts/compare-systemd {deb}", MACHINES),
+            script("pool", f"Tests/Scripts/check-boot-order {deb}", MACHINES),
+            script("pool", f"Tests/Scripts/check-rpm {PACKAGE}/*.rpm", MACHINES),
             script("pool", f"Tests/Scripts/check-tarballs {PACKAGE}/*.tar.gz", PACKAGED)],
         "release": [
-            script("pool", f"Tests/Scripts/check-release {PACKAGE}", MACHINES),
+            script("pool", f"Tests/Scripts/check-release {PACKAGE}", ANSIBLE),
+            script("pool", f"Tests/Scripts/check-ansible-layouts {deb}", ANSIBLE),
             script("pool", f"units/site {OUT.resolve()}/site", PACKAGED, ())],
         "limits": [script("compute", "Tests/Scripts/check-limits", ["Tests/Scripts/check-limits-guest", "units"])],
         "manual": [script("pool", f"Tests/Scripts/check-manual {deb}", [*MACHINES, "README.md"], weight=3)],
@@ -157,9 +161,9 @@ def debian_packages(phase):
         "etcd": tests + "etcd-server etcd-client",
         "postgresql": tests + "postgresql-15 pgbouncer",
         "budgets": "valgrind",
-        "install": machines + "curl",
+        "install": machines + "curl rpm",
         "release": machines + "ansible-core ansible-lint apt-utils curl gnupg openssh-client openssh-server "
-                              "python3-apt python3-venv sudo",
+                              "postgresql-15 python3-apt python3-venv sudo",
         "limits": "binutils busybox-static cpio qemu-system-x86 systemd",
         "interfaces": "chromium curl python3-venv python3-pytest golang-go mypy",
     }.get(phase, "").split()

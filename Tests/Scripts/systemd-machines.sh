@@ -117,6 +117,12 @@ check() { # DESCRIPTION COMMAND...
     fi
 }
 
+# Succeeds if the command fails, and its output matches the pattern.
+fails_with() { # PATTERN COMMAND...
+    local output
+    ! output=$("${@:2}" 2>&1) && grep -qE "$1" <<<"$output" || { tail -n 20 <<<"$output"; return 1; }
+}
+
 # Retries a command until it succeeds or times out, and prints the elapsed time.
 within() { # SECONDS COMMAND...
     local start=$EPOCHREALTIME

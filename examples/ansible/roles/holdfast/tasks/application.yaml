@@ -8,28 +8,28 @@
 
 - name: Create the directories of {{ application.name }}
   ansible.builtin.file:
-    path: "{{ item }}"
+    path: "{{ item }}/{{ application.name }}"
     state: directory
-    mode: "0755"
-  loop:
-    - /etc/{{ application.name }}
-    - /opt/{{ application.name }}/{{ application.version }}
+    owner: root
+    group: "{{ application.name }}"
+    mode: "0750"
+  loop: [/etc, /opt]
 
-# Earlier releases stay, so that 'holdfast undo' can return to them.
-- name: Copy the release of {{ application.name }}
-  ansible.builtin.copy:
-    src: "{{ application.source }}/"
-    dest: /opt/{{ application.name }}/{{ application.version }}/
-    mode: "0755"
-    directory_mode: "0755"
+# A release never changes and is never deleted, so that a rollback can return to it.
+- name: Look for the release of {{ application.name }}
+  ansible.builtin.stat:
+    path: "{{ holdfast_release }}"
+  register: holdfast_existing
+
+- name: Install the release of {{ application.name }}
+  ansible.builtin.include_tasks: release.yaml
+  when: not holdfast_existing.stat.exists
 
 - name: Write the environment file of {{ application.name }}
-  ansible.builtin.copy:
-    content: |
-      {% for name, value in application.env | default({}) | dictsort %}
-      {{ name }}="{{ value | string | regex_replace('([\\"$`])', '\\\1') }}"
-      {% endfor %}
-    dest: /etc/{{ application.name }}/env
+  ansible.builtin.template:
+    src: env.j2
+    dest: "{{ holdfast_env_file }}"
+    owner: root
     group: "{{ application.name }}"
     mode: "0640"
   no_log: true

@@ -28,18 +28,48 @@
   vars:
     silent: "{{ groups[holdfast_group] | difference(holdfast_new_hosts) }}"
 
+- name: Require a server before the witness
+  ansible.builtin.assert:
+    that: holdfast_members | length > 0 or not holdfast_witness | bool or ansible_check_mode
+    fail_msg: A witness cannot create the cluster. List it after the servers in the inventory.
+    quiet: true
+
 - name: Create the cluster
-  ansible.builtin.command:
-    argv: [holdfast, init, "{{ holdfast_cluster }}"]
   when: holdfast_members | length == 0
-  changed_when: true
+  block:
+    - name: Copy the backup
+      ansible.builtin.copy:
+        src: "{{ holdfast_restore }}"
+        dest: /var/cache/holdfast.backup
+        mode: "0600"
+      diff: false
+      when: holdfast_restore not in ['', 'store']
+
+    - name: Run holdfast init
+      ansible.builtin.command:
+        argv: "{{ ['holdfast', 'init', holdfast_cluster] + (['--from', source] if holdfast_restore else []) }}"
+      vars:
+        source: "{{ 'store' if holdfast_restore == 'store' else '/var/cache/holdfast.backup' }}"
+      register: holdfast_init
+      changed_when: true
+
+    - name: Show the work that the restore has held
+      ansible.builtin.debug:
+        msg: "{{ holdfast_init.stderr_lines + holdfast_init.stdout_lines }}"
+      when: holdfast_restore != '' and not ansible_check_mode
+  always:
+    - name: Delete the copy of the backup
+      ansible.builtin.file:
+        path: /var/cache/holdfast.backup
+        state: absent
+      when: holdfast_restore not in ['', 'store']
 
 - name: Join the cluster
   when: holdfast_members | length > 0 and not ansible_check_mode
   block:
     - name: Create an invitation
       ansible.builtin.command: holdfast invite --for 5m
-      delegate_to: "{{ holdfast_members[0] }}"
+      delegate_to: "{{ (holdfast_members + [inventory_hostname]) | first }}"
       register: holdfast_invitation
       until: holdfast_invitation.rc == 0
       retries: 10
@@ -56,7 +86,8 @@
       no_log: true
 
     - name: Use the invitation
-      ansible.builtin.shell: timeout 120 holdfast join --wait </run/holdfast-invitation
+      ansible.builtin.shell: >-
+        timeout 120 holdfast join --wait {{ '--witness' if holdfast_witness | bool else '' }} </run/holdfast-invitation
       changed_when: true
   always:
     - name: Delete the invitation

@@ -12,17 +12,15 @@
     fail_msg: Remove data, socket and guard_socket from holdfast_configuration. Mount a disk at /var/lib/holdfast instead.
     quiet: true
 
-# A host without a working agent is exempt, so that --limit can repair it.
-- name: Require that the other voters are up
-  ansible.builtin.shell: hosts=$(timeout 4 holdfast hosts --json) && printf %s "$hosts" || echo '{}'
-  register: holdfast_hosts
-  until: >-
-    (holdfast_hosts.stdout | from_json).hosts | default([]) | selectattr('voter') | rejectattr('is_self')
-    | rejectattr('state', '==', 'up') | list | length == 0
-  retries: 5
-  delay: 2
-  changed_when: false
-  check_mode: false
+- name: Connect to the host
+  ansible.builtin.ping:
+  register: holdfast_ping
+  ignore_unreachable: true
+
+# Otherwise one host that is down would end the run for all.
+- name: Skip the host if it is unreachable
+  ansible.builtin.meta: end_host
+  when: holdfast_ping is unreachable
 
 # A host can get jobs as soon as it has joined, so their files come first.
 - name: Install the applications
@@ -33,6 +31,7 @@
   loop: "{{ range(holdfast_applications | length) | list }}"
   loop_control:
     loop_var: holdfast_index
+  when: not holdfast_witness | bool
 
 - name: Copy the package
   ansible.builtin.copy:
@@ -40,15 +39,63 @@
     dest: /var/cache/holdfast.deb
     mode: "0644"
 
+- name: Check whether the package or the configuration changes
+  ansible.builtin.shell:
+    cmd: |
+      [ "$(dpkg-deb -f /var/cache/holdfast.deb Version)" = "$(dpkg-query -W -f '${Version}' holdfast)" ] &&
+        [ "$(cat)" = "$(cat /var/cache/holdfast-applied.yaml)" ]
+    stdin: "{{ holdfast_configuration_text }}"
+  register: holdfast_comparison
+  failed_when: false
+  changed_when: false
+
+# A host without a working agent is exempt, so that --limit can repair it.
+- name: Require that the other voters are up before the agent restarts
+  when: not ansible_check_mode and holdfast_comparison.rc != 0
+  vars:
+    down: >-
+      {{ (holdfast_hosts.stdout | from_json).hosts | default([]) | selectattr('voter') | rejectattr('is_self')
+      | rejectattr('state', '==', 'up') | map(attribute='host') | list }}
+  block:
+    - name: Wait for the other voters
+      ansible.builtin.shell: hosts=$(timeout 4 holdfast hosts --json) && printf %s "$hosts" || echo '{}'
+      register: holdfast_hosts
+      until: down | length == 0
+      retries: 5
+      delay: 2
+      changed_when: false
+  rescue:
+    - name: Refuse to restart the agent
+      ansible.builtin.fail:
+        msg: >-
+          A new package or configuration restarts the agent, which could stop all jobs while {{ down | join(', ') }}
+          is down. Bring that host back or remove it. To deploy meanwhile, keep the earlier package and configuration.
+
+- name: Install the client library of PostgreSQL
+  ansible.builtin.apt:
+    name: libpq5
+  when: holdfast_configuration.engine.postgresql is defined
+
 - name: Install the package
   ansible.builtin.apt:
     deb: /var/cache/holdfast.deb
     allow_downgrade: true
 
+- name: Write the files that the configuration names
+  ansible.builtin.copy:
+    content: "{{ holdfast_files[item] }}"
+    dest: /etc/holdfast/{{ item }}
+    owner: holdfast
+    group: holdfast
+    mode: "0400"
+  loop: "{{ holdfast_files.keys() | list }}"
+  no_log: true
+
 - name: Write the host configuration
   ansible.builtin.copy:
-    content: "{{ holdfast_package_configuration | combine(holdfast_configuration) | to_nice_yaml }}"
+    content: "{{ holdfast_configuration_text }}"
     dest: /etc/holdfast/holdfast.yaml
+    owner: root
     mode: "0644"
     validate: holdfast check %s
 
@@ -87,3 +134,23 @@
   failed_when: false
   changed_when: false
   when: not ansible_check_mode
+
+- name: Ask for the role of this host
+  ansible.builtin.command: timeout 10 holdfast hosts --json
+  register: holdfast_roles
+  changed_when: false
+  check_mode: "{{ ansible_check_mode and holdfast_membership.stdout != 'member' }}"
+
+- name: Record that this host is prepared
+  ansible.builtin.set_fact:
+    holdfast_self: "{{ (holdfast_roles.stdout | from_json).hosts | selectattr('is_self') | first }}"
+  when: holdfast_roles is not skipped
+
+- name: Require the role of the inventory
+  ansible.builtin.assert:
+    that: holdfast_self.is_witness | default(false) == holdfast_witness | bool
+    fail_msg: >-
+      A host keeps the role with which it joined. Correct holdfast_witness, or run 'holdfast leave' on
+      this host, and then the playbook.
+    quiet: true
+  when: holdfast_self is defined

@@ -20,3 +20,16 @@ holdfast_membership_check: |
     echo "this host has data, but its agent is down or is not in the cluster {{ holdfast_cluster }}" >&2
     exit 1 ;;
   esac
+
+holdfast_configuration_text: "{{ holdfast_package_configuration | combine(holdfast_configuration) | to_nice_yaml }}"
+
+holdfast_release: /opt/{{ application.name }}/{{ application.version }}
+holdfast_new_release: /opt/{{ application.name }}/.new
+
+# Other secrets get another file. That restarts the jobs, a rollback returns to the earlier secrets, and
+# a host that has missed a deployment cannot run the jobs with outdated ones.
+holdfast_env_file: >-
+  /etc/{{ application.name }}/env.{{ (application.env | default({}) | dictsort | to_json | hash('sha256'))[:12] }}
+
+# Prints a checksum of the files in the current directory.
+holdfast_checksum: find . -type f -print0 | LC_ALL=C sort -z | xargs -0r sha256sum | sha256sum
