@@ -230,7 +230,7 @@ struct SmokeTests {
     func queueTask() throws {
         try Cluster.runFormed(Self.options) { cluster in
             let add = { (key: String) in
-                "holdfast queue add mail --create --key \(key) -- sh -c 'echo $HOLDFAST_TASK >> sent'"
+                "holdfast queue add mail --create --key \(key) --directory . -- sh -c 'echo $HOLDFAST_TASK >> sent'"
             }
             try cluster.expectCommand(add("a"))
             try cluster.retryUntilSuccess("holdfast queue show mail a", within: Self.timeout)

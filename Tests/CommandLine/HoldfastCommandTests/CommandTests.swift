@@ -352,7 +352,7 @@ struct CommandTests {
         #expect(try CommandOutput.runCLI(["check", "-"], input: huge).status == 1)
     }
 
-    @Test("run sends the command and the working directory, and prints where the job runs")
+    @Test("run sends the absolute command and no directory, and prints where the job runs")
     func runSendsDefinition() throws {
         try Self.withServer { server in
             let result = try CommandOutput.runCLI(
@@ -363,7 +363,7 @@ struct CommandTests {
             #expect(result.output == "h1 4121\n", "\(result.errorOutput)")
             let spec = try server.call(.getKey, "report").job?.spec()
             #expect(spec?.command == ["/usr/report.sh", "--flag", "-x"])
-            #expect(spec?.directory == "/usr")
+            #expect(spec != nil && spec?.directory == nil)
             #expect(spec?.restart.condition == .never)
             #expect(spec?.environment.map { "\($0.name) \($0.value)" } == ["A 1", "B x=y"])
         }

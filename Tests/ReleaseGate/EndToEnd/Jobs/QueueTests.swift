@@ -29,7 +29,7 @@ extension EndToEndTests {
                     "deleted",
                 ] {
                     try cluster.expectCommand(
-                        "holdfast queue add q --key \(options) --env B=task -- sh -c 'printf $HOLDFAST_TASK >> order; echo $A $B'",
+                        "holdfast queue add q --key \(options) --env B=task --directory . -- sh -c 'printf $HOLDFAST_TASK >> order; echo $A $B'",
                         at: worker)
                 }
                 try cluster.expectCommand("holdfast queue delete q deleted", at: worker)
@@ -79,7 +79,7 @@ extension EndToEndTests {
                 try cluster.expectCommand(
                     "holdfast run q -- id", status: 65, prints: "in use by a queue")
                 try cluster.expectCommand(
-                    "holdfast queue add new --create --key a -- sh -c 'echo $$ > pid; exec sleep 1000'",
+                    "holdfast queue add new --create --key a --directory . -- sh -c 'echo $$ > pid; exec sleep 1000'",
                     prints: "created queue")
                 try cluster.retryUntilSuccess("test -s pid")
                 try cluster.expectCommand(
@@ -130,7 +130,7 @@ extension EndToEndTests {
                     "q: {lost_retries: 1, lost_backoff: 100ms, on_failure: cat > \(cluster.scratch.path)/mail}",
                     cluster)
                 try cluster.expectCommand(
-                    "holdfast queue add q --key pill -- sh -c 'echo $HOLDFAST_HOST >> runs; test -e fixed || sleep 1000'"
+                    "holdfast queue add q --key pill --directory . -- sh -c 'echo $HOLDFAST_HOST >> runs; test -e fixed || sleep 1000'"
                 )
                 // The first run ends in a graceful shutdown, which does not count as a lost run.
                 for run in 1...3 {
@@ -244,7 +244,7 @@ extension EndToEndTests {
                 try self.declare("q: {concurrency: 4, rate_limit: 3/1h}", cluster)
                 func add(_ keys: String) throws {
                     try cluster.expectCommand(
-                        "for key in \(keys); do holdfast queue add q --key $key -- sh -c 'echo >> runs'; done",
+                        "for key in \(keys); do holdfast queue add q --key $key --directory . -- sh -c 'echo >> runs'; done",
                         at: worker)
                 }
                 try add("a b")
@@ -272,7 +272,7 @@ extension EndToEndTests {
                 try self.declare("q: {concurrency: 4, hosts: {require: {host: h4}}}", cluster)
                 for options in ["a --in 1h", "b --after a", "c --after a --after b --priority 9"] {
                     try cluster.expectCommand(
-                        "holdfast queue add q --key \(options) -- sh -c 'sleep 1; printf $HOLDFAST_TASK >> order; test -e fixed'",
+                        "holdfast queue add q --key \(options) --directory . -- sh -c 'sleep 1; printf $HOLDFAST_TASK >> order; test -e fixed'",
                         at: worker)
                 }
                 try cluster.expectCommand(

@@ -136,7 +136,7 @@ extension EndToEndTests {
                 try cluster.expectCommand(
                     """
                     set -e
-                    holdfast queue add pay --create --key p1 --in 1h -- sh -c 'echo paid >> paid'
+                    holdfast queue add pay --create --key p1 --in 1h --directory . -- sh -c 'echo paid >> paid'
                     holdfast seq next orders --agreed
                     holdfast kv put state a --fence 5
                     holdfast kv put bound a --while-host h1
