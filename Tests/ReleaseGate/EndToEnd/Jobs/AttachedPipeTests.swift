@@ -51,7 +51,7 @@ extension EndToEndTests {
                     (set -o pipefail; seq 3000000 | \(Self.run) cat |
                       (dd bs=1 count=1 status=none; touch begun; \(Self.wait("test -e go")); cat) |
                       cmp - <(seq 3000000); echo status $?) &>large &
-                    (set -o pipefail; holdfast run b --attach --require host=h2 -- sh -c 'seq 90000; touch exited' </dev/null |
+                    (set -o pipefail; holdfast run b --attach --require host=h2 --directory . -- sh -c 'seq 90000; touch exited' </dev/null |
                       (\(Self.wait("test -e go")); cat) | cmp - <(seq 90000); echo status $?) &>small &
                     """)
                 try cluster.retryUntilSuccess("test -e begun -a -e exited")

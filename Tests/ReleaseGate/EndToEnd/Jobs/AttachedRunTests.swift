@@ -23,7 +23,7 @@ extension EndToEndTests {
                     prints: "stopped")
                 for retries in 0...1 {
                     try cluster.expectCommand(
-                        "(holdfast run r\(retries) --attach --retries \(retries) --require host=h3 --timeout 2m -- sh -c 'test -e go || { echo begun >&2; sleep 1000; }'; echo status $?) </dev/null &> r\(retries) &"
+                        "(holdfast run r\(retries) --attach --retries \(retries) --require host=h3 --timeout 2m --directory . -- sh -c 'test -e go || { echo begun >&2; sleep 1000; }'; echo status $?) </dev/null &> r\(retries) &"
                     )
                     try cluster.retryUntilSuccess("grep begun r\(retries)")
                 }
@@ -52,7 +52,7 @@ extension EndToEndTests {
             try Cluster.runFormed(.init(size: 1)) { cluster in
                 try cluster.expectCommand(
                     """
-                    holdfast run a --attach -- sh -c 'seq 50000; until test -e go; do sleep 0.1; done; exit 7' >/dev/null &
+                    holdfast run a --attach --directory . -- sh -c 'seq 50000; until test -e go; do sleep 0.1; done; exit 7' >/dev/null &
                     until holdfast whereis a || [ $SECONDS -gt 60 ]; do sleep 0.1; done; sleep 1
                     kill -STOP $!; touch go
                     sleep 1; holdfast stop a
@@ -62,7 +62,7 @@ extension EndToEndTests {
                 try cluster.expectCommand(
                     """
                     mkfifo pipe; exec 3<>pipe
-                    holdfast run b --attach -- sh -c 'seq 100000; touch written; sleep 1000' >pipe 3<&- &
+                    holdfast run b --attach --directory . -- sh -c 'seq 100000; touch written; sleep 1000' >pipe 3<&- &
                     until test -e written || [ $SECONDS -gt 60 ]; do sleep 0.1; done; sleep 1; kill $!
                     until holdfast ps b | grep stopped || [ $SECONDS -gt 90 ]; do sleep 0.1; done
                     wait $!

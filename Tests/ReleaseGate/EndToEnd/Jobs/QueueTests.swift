@@ -59,7 +59,7 @@ extension EndToEndTests {
                     "q: {retries: 2, backoff: 100ms, retention: 1s, on_failure: cat > \(cluster.scratch.path)/mail}, slow: {timeout: 1s}",
                     cluster)
                 try cluster.expectCommand(
-                    "holdfast queue add q --key a -- sh -c 'echo attempt $HOLDFAST_ATTEMPT; test -e fixed'"
+                    "holdfast queue add q --key a --directory . -- sh -c 'echo attempt $HOLDFAST_ATTEMPT; test -e fixed'"
                 )
                 try cluster.expectCommand("holdfast queue add slow --key a -- sleep 1000")
                 try cluster.retryUntilSuccess(
@@ -103,7 +103,7 @@ extension EndToEndTests {
                     "again: {\(placement)}, once: {delivery: at most once, \(placement)}", cluster)
                 for queue in ["again", "once"] {
                     try cluster.expectCommand(
-                        "holdfast queue add \(queue) --key a -- sh -c 'echo $HOLDFAST_TOKEN >> $HOLDFAST_QUEUE; [ $HOLDFAST_ATTEMPT = 2 ] || sleep 1000'"
+                        "holdfast queue add \(queue) --key a --directory . -- sh -c 'echo $HOLDFAST_TOKEN >> $HOLDFAST_QUEUE; [ $HOLDFAST_ATTEMPT = 2 ] || sleep 1000'"
                     )
                     try cluster.retryUntilSuccess("test -s \(queue)")
                 }
@@ -227,7 +227,7 @@ extension EndToEndTests {
                     """
                     set -e
                     for delay in 1ms 5s; do
-                        holdfast queue add q --key a --again --in $delay -- \\
+                        holdfast queue add q --key a --again --in $delay --directory . -- \\
                             sh -c 'echo $HOLDFAST_ATTEMPT >> attempts; echo $HOLDFAST_TOKEN >> tokens'
                         holdfast queue wait q a --timeout 30s
                     done
@@ -323,7 +323,7 @@ extension EndToEndTests {
                 let (old, new) = (try cluster.startUnjoined(), cluster.hosts[1])
                 try cluster.waitUntilServing([old])
                 try cluster.expectCommand(
-                    "for key in a b; do holdfast queue add q --create --key $key -- sh -c 'touch begun; test -e b || sleep 1000'; done"
+                    "for key in a b; do holdfast queue add q --create --key $key --directory . -- sh -c 'touch begun; test -e b || sleep 1000'; done"
                 )
                 try cluster.retryUntilSuccess("test -e begun && holdfast backup b")
                 old.kill()
