@@ -136,6 +136,32 @@ struct LockGrantRaceTests {
         #expect(try await value == "done")
     }
 
+    @Test("A lock is not reported lost if its release closely follows the holder's reconnection")
+    func releaseDuringReconnection() async throws {
+        let server = try TestServer()
+        defer { server.stop() }
+        let (isHeld, mayFinish) = (AsyncLatch(), AsyncLatch())
+        async let holder: Void = HoldfastClient(socket: server.socket).withLock("k") { _ in
+            isHeld.signal()
+            await mayFinish.wait()
+        }
+        await isHeld.wait()
+        server.loseQuorum(for: .acquireLock)
+        try server.restart()
+        try await server.waitForParticipants(1)
+        try await server.withNodePaused {
+            server.restore(.acquireLock)
+            // The client repeats its request, and the agent inspects the client's process.
+            try await Task.sleep(for: .seconds(1))
+            mayFinish.signal()
+            try await server.waitUntil("the release") { _ in
+                !server.requests(to: .releaseLock).isEmpty
+            }
+        }
+        try await holder
+        #expect(try server.participants().isEmpty)
+    }
+
     @Test("A grant that the agent did not report before exiting is resumed with the next agent")
     func unacknowledgedGrant() async throws {
         let server = try TestServer()

@@ -8,6 +8,7 @@ internal import HoldfastSessions
 package import HoldfastSpec
 internal import HoldfastStorage
 internal import Logging
+internal import NIOConcurrencyHelpers
 package import NIOCore
 internal import NIOPosix
 internal import Synchronization
@@ -169,6 +170,20 @@ package final class SingleHostCluster: Sendable {
             self.driver.value?.stop()
             try self.sequenceDriver.value?.stop()
         }.wait()
+    }
+
+    /// Blocks the node's event loop while `body` runs, so that commands for the node queue up.
+    package func withNodePaused(_ body: () async throws -> Void) async rethrows {
+        let condition = ConditionLock(value: false)
+        self.driverLoop.execute {
+            condition.lock(whenValue: true)
+            condition.unlock()
+        }
+        defer {
+            condition.lock()
+            condition.unlock(withValue: true)
+        }
+        try await body()
     }
 
     package func shutDown() throws {

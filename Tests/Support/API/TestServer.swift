@@ -112,6 +112,14 @@ package final class TestServer: Sendable {
         try self.start(cluster: nil)
     }
 
+    /// Keeps the node from handling commands while `body` runs. The API still accepts requests.
+    package func withNodePaused(_ body: () async throws -> Void) async throws {
+        guard let cluster = self.agent.withLock({ $0?.cluster }) else {
+            throw TestFailure("the agent is stopped")
+        }
+        try await cluster.withNodePaused(body)
+    }
+
     /// Runs `body` on the server's event loop and returns its result.
     package func withState<Value: Sendable>(_ body: @escaping @Sendable (State) -> Value) throws
         -> Value

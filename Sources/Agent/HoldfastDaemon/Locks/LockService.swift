@@ -298,6 +298,11 @@ final class LockService {
                     key: key, hold: .processOnly, owner: .root, processID: 0, ancestors: [],
                     subscriber: { event in
                         guard case .ended(let failure?) = event else { return }
+                        // The node refuses if the holder's reconnection reached it first.
+                        guard self.subscription(holding: key, id: id) == nil else {
+                            return self.unlock(
+                                key, id: id, abandonsWork: abandonsWork, by: caller, completion)
+                        }
                         completion(.failure(failure.status == 404 ? notHeld : failure))
                     }, onReleased: [completion])
                 if abandonsWork { self.node.send(.lock(.workAbandoned(key, nonce))) }
