@@ -6,7 +6,7 @@ import Testing
 extension EndToEndTests {
     @Suite("The pipes of holdfast run --attach", .timeLimit(.minutes(10)))
     struct AttachedPipeTests {
-        private static let run = "holdfast run a --attach --require host=h2 --"
+        private static let run = "holdfast run a --attach --require host=h2 --directory . --"
 
         /// Returns a script that waits up to 100 seconds for a condition, and fails otherwise.
         private static func wait(_ condition: String) -> String {
