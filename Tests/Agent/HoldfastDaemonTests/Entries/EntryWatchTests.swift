@@ -23,7 +23,8 @@ struct EntryWatchTests {
 
     /// Puts `values`, then watches all entries starting from the index `since`.
     ///
-    /// - Returns: The first `expectedCount` events, or fewer if the stream ends earlier.
+    /// - Returns: The first `expectedCount` events, or fewer if the stream or the suite's time limit
+    ///   ends earlier.
     private static func watch(
         _ values: [[UInt8]], since: String? = nil, _ expectedCount: Int
     ) async throws -> [EntryEventDocument] {
@@ -54,9 +55,6 @@ struct EntryWatchTests {
             putFrom(0)
         }
         let events = Mutex<[EntryEventDocument]>([])
-        // Stop the server after a minute, so that missing events fail the test instead of hanging
-        // it.
-        host.loop.scheduleTask(in: .minutes(1)) { _ = holder.value.server?.stop() }
         do {
             let request = EndpointRequest(.watchBuckets).with(.sinceID, since ?? start)
             try await HoldfastClient(socket: socket).stream(request).forEach { event in
