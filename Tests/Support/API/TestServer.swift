@@ -112,7 +112,9 @@ package final class TestServer: Sendable {
         try self.start(cluster: nil)
     }
 
-    /// Keeps the node from handling commands while `body` runs. The API still accepts requests.
+    /// Keeps the node from handling commands while `body` runs.
+    ///
+    /// The API still accepts requests.
     package func withNodePaused(_ body: () async throws -> Void) async throws {
         guard let cluster = self.agent.withLock({ $0?.cluster }) else {
             throw TestFailure("the agent is stopped")
