@@ -11,12 +11,16 @@ enum InstalledSystemdUnit {
     private static let pollIntervalMicroseconds: useconds_t = 50_000
     private static let maxPollAttempts = 200
 
-    /// Starts the service and enables it at boot, if it is installed and no agent responds.
+    /// Starts the service if it is installed and no agent responds, and enables it at boot.
     ///
     /// - Throws: `CommandFailure` if the caller is not root or the service fails to start.
     static func startIfNeeded() throws(CommandFailure) {
+        guard Self.isInstalled else { return }
         let locator = AgentSocketLocator.fromEnvironment()
-        guard (try? locator.find()) == nil, Self.isInstalled else { return }
+        if let path = try? locator.find() {
+            if path == locator.systemPath { Self.enableIfActive() }
+            return
+        }
         guard geteuid() == 0 else {
             throw CommandFailure(
                 summary: "cannot find an agent", why: "\(Self.name) is installed but not running",
@@ -26,8 +30,7 @@ enum InstalledSystemdUnit {
         if Output.errorIsTerminal {
             Output.error("Starting holdfast.service and enabling it at boot.")
         }
-        let systemctl = try? ChildProcess(["systemctl", "enable", "--now", Self.name])
-        let hasStarted = systemctl?.wait() == .exited(0)
+        let hasStarted = Self.systemctl("enable", "--now")
         for _ in 0..<Self.maxPollAttempts where hasStarted {
             if AgentSocketLocator.isListening(locator.systemPath) { return }
             usleep(Self.pollIntervalMicroseconds)
@@ -35,6 +38,19 @@ enum InstalledSystemdUnit {
         throw CommandFailure(
             summary: "cannot find an agent", why: "\(Self.name) failed to start",
             next: "see 'journalctl -u holdfast -u holdfast-agent'", exitStatus: .unavailable)
+    }
+
+    /// Enables a service that was started by hand, so that the host returns after a reboot.
+    private static func enableIfActive() {
+        guard !Self.systemctl("is-enabled", "--quiet"), Self.systemctl("is-active", "--quiet"),
+            geteuid() != 0 || !Self.systemctl("enable", "--quiet")
+        else { return }
+        Output.error(
+            "warning: \(Self.name) will not start at boot; run 'systemctl enable holdfast' as root")
+    }
+
+    private static func systemctl(_ arguments: String...) -> Bool {
+        (try? ChildProcess(["systemctl"] + arguments + [Self.name]))?.wait() == .exited(0)
     }
 
     /// The hint for a command that finds no running agent on this machine.
