@@ -190,8 +190,10 @@ def test_checks(phase, known, selection, is_debug):
         inputs = HARNESS + [str(file.relative_to(pool.ROOT)) for file in files]
         if any(re.search(rb"Documentation|README", file.read_bytes()) for file in files):
             inputs += ["Sources/Documentation", "README.md"]
+        # The timed chaos test restarts whole clusters, and its limit is for an idle machine.
+        weight = STAGES[stage] if (name, stage) == ("ChaosTests", "quiet") else int(stage != "compute")
         checks.append(Check(
-            name + (" (timed)" if stage == "quiet" else ""), tests=tests, stage=stage, weight=int(stage != "compute"),
+            name + (" (timed)" if stage == "quiet" else ""), tests=tests, stage=stage, weight=weight,
             environment={"HOLDFAST_TEST_ENGINE": phase} if phase in ("etcd", "postgresql") else {},
             builds=("tests",) if is_debug else ("optimized tests",) if name in OPTIMIZED and stage == "pool"
             else ("package", "tests"),
