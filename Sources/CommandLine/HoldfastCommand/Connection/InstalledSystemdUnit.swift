@@ -42,9 +42,9 @@ enum InstalledSystemdUnit {
 
     /// Enables a service that was started by hand, so that the host returns after a reboot.
     private static func enableIfActive() {
-        guard !Self.systemctl("is-enabled", "--quiet"), Self.systemctl("is-active", "--quiet"),
-            geteuid() != 0 || !Self.systemctl("enable", "--quiet")
+        guard Self.systemctl("is-active", "--quiet"), !Self.systemctl("is-enabled", "--quiet")
         else { return }
+        if geteuid() == 0, Self.systemctl("enable", "--quiet") { return }
         Output.error(
             "warning: \(Self.name) will not start at boot; run 'systemctl enable holdfast' as root")
     }
