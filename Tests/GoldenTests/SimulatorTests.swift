@@ -49,6 +49,7 @@ struct SimulatorTests {
         case .clocks: ([1, 2], [\.wallClockSteps, \.agentCrashes])
         case .servers: ([1], [\.lockGrants])
         case .drains: ([1, 3], [\.powerCuts, \.launches, \.taskRuns])
+        case .durations: ([1], [\.reconfigurations, \.isolations, \.agentCrashes])
         case .undying: ([23], [\.slowKills])
         }
     }

@@ -113,7 +113,6 @@ package final class Agent: Sendable {
         let store = try self.openStore(keys)
         try store.preallocateLog()
         let durable = try store.load()
-        try self.checkLeaseTerm(of: durable)
         let key = try keys.loadOrCreate()
         if durable.configuration == nil, durable.acceptor != key.fingerprint {
             // The key file was lost. A host outside a cluster has no state to keep, so it starts
@@ -220,20 +219,6 @@ package final class Agent: Sendable {
         let fallback = self.source.rejection.map { " with the last good configuration: \($0)" }
         self.systemd?.notify("READY=1\nSTATUS=serving\(fallback ?? "")")
         self.startWatchdog()
-    }
-
-    /// Rejects a changed lease term before the configuration can be saved as good.
-    ///
-    /// The node enforces the same rule (S7), but only once it runs.
-    private func checkLeaseTerm(of durable: DurableAcceptorState) throws {
-        guard let cluster = durable.configuration.flatMap({ try? ClusterConfiguration(bytes: $0) }),
-            cluster.leaseDuration != self.configuration.lease.leaseDuration
-        else { return }
-        throw DataDirectoryAdvice.Failure(
-            summary: "cannot use 'lease.term'",
-            why: "the term is fixed when the cluster is created",
-            hints: ["set 'term: \(DurationFormat.format(cluster.leaseDuration))'"],
-            exitStatus: .configuration)
     }
 
     /// Saves the last good configuration, or warns in `holdfast status` that there is none.

@@ -96,7 +96,7 @@ package struct Node: Sendable {
 
     // The compiler copies the whole node in many calls. Large state that is usually absent therefore
     // belongs on the heap (see `Indirect`).
-    let settings: NodeSettings
+    var settings: NodeSettings
     /// The pending effects, outgoing messages and timers.
     var outbox: Outbox
     /// The messages that wait for the end of the turn, or for a later one.
@@ -202,9 +202,11 @@ package struct Node: Sendable {
         settings: NodeSettings, durable: DurableAcceptorState, randomness: SeededRandom,
         now: EventTime
     ) {
-        self.settings = settings
         self.outbox = Outbox(host: settings.host, randomness: randomness, now: now)
         self.membership = Membership(settings: settings, restoring: durable)
+        var settings = settings
+        if let stored = self.membership.configuration { settings.useLeaseDuration(of: stored) }
+        self.settings = settings
         self.rollbackDetector = DiskRollbackDetector(host: settings.host, restoring: durable)
         self.externalStore = ExternalStore(
             settings: settings, restoring: durable, engine: self.membership.configuration?.engine)
@@ -230,10 +232,9 @@ package struct Node: Sendable {
         self.backups = BackupCoordinator(settings: settings)
         self.sessionVoter = VoterLeaseTracker(
             records: Self.sessions(of: self.acceptor), startedAt: now.clocks,
+            leaseDuration: settings.lease.leaseDuration,
             // mutant m8LongestAtStart: settings.lease.leaseDuration
-            leaseDuration: max(
-                settings.lease.leaseDuration,
-                self.membership.configuration?.longestLeaseDuration ?? .zero))
+            quarantine: self.membership.configuration?.longestLeaseDuration ?? .zero)
         self.ttlTracker = TTLTracker(startedAt: now.clocks)
     }
 

@@ -180,8 +180,6 @@ package enum FatalNodeError: UserFacingError, Hashable {
     case twoConfigurations(UInt64)
     /// The stored configuration has a format that this release cannot decode.
     case unreadableConfiguration
-    /// The host configuration file differs from the settings that the cluster was created with.
-    case changedConfiguration(String)
     /// Acknowledged writes were lost, and no other host has a copy.
     case lostWrites(LostWriteEvidence)
 
@@ -202,9 +200,6 @@ package enum FatalNodeError: UserFacingError, Hashable {
                 + "replaced"
         case .unreadableConfiguration:
             "the data directory was written by another version of Holdfast"
-        case .changedConfiguration(let difference):
-            "the host configuration differs from the cluster's settings: "
-                + difference
         case .lostWrites(let lost):
             "the data directory lost acknowledged writes (it went back from operation "
                 + "\(lost.expectedCommitNumber) to \(lost.storedCommitNumber)), and no other host has a copy"
@@ -222,15 +217,13 @@ package enum FatalNodeError: UserFacingError, Hashable {
                 + "holdfast-guard, which stops its jobs, then start the guard and the agent "
                 + "(with systemd: 'systemctl restart holdfast')"
         case .unreadableConfiguration: "run the version that wrote the directory, or a newer one"
-        case .changedConfiguration:
-            "restore the previous value. The lease term is fixed when the cluster is created"
         }
     }
 
     package var exitStatus: ExitStatusCode {
         switch self {
         case .twoValuesAtOneBallot, .twoConfigurations: .software
-        case .clonedMachine, .changedConfiguration, .foreignGuard, .unreadableConfiguration:
+        case .clonedMachine, .foreignGuard, .unreadableConfiguration:
             .configuration
         case .lostWrites: .inputOutput
         }

@@ -90,8 +90,7 @@ package struct ClusterConfiguration: Hashable, Sendable {
         get { self.storage[0].desiredVoterCount }
         set { self.storage[0].desiredVoterCount = newValue }
     }
-    /// The longest lease duration that this cluster has ever used, which bounds every outstanding
-    /// lease (M8).
+    /// An upper bound on the duration of every outstanding lease (M8, M19).
     package var longestLeaseDuration: Duration {
         get { self.storage[0].longestLeaseDuration }
         set { self.storage[0].longestLeaseDuration = newValue }
@@ -169,6 +168,29 @@ package struct ClusterConfiguration: Hashable, Sendable {
         next.desiredVoterCount = desiredVoterCount
         next.previousVoters = self.voters
         next.areVotersNamed = self.areVotersNamed && next.voters == self.voters
+        return next
+    }
+
+    /// Returns the successor of this configuration, with the same voters and another lease duration (M19).
+    package func next(leaseDuration: Duration) -> ClusterConfiguration {
+        var next = self.next(voters: self.voters, desiredVoterCount: self.desiredVoterCount)
+        next.leaseDuration = leaseDuration
+        // mutant m19BoundCoversBothDurations: leaseDuration
+        let longest = max(self.longestLeaseDuration, leaseDuration)
+        next.longestLeaseDuration = longest
+        return next
+    }
+
+    /// Returns the successor of this configuration once every longer lease has ended, or else `nil` (M19).
+    ///
+    /// - Parameter activeTime: How long ago the caller activated this configuration, at least.
+    package func nextWithoutLongerLeases(activeFor activeTime: Duration) -> ClusterConfiguration? {
+        guard self.longestLeaseDuration > self.leaseDuration,
+            // mutant m19LongerLeasesHaveEnded: true
+            activeTime >= self.longestLeaseDuration
+        else { return nil }
+        var next = self.next(leaseDuration: self.leaseDuration)
+        next.longestLeaseDuration = self.leaseDuration
         return next
     }
 

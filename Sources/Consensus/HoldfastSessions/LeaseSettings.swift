@@ -56,6 +56,22 @@ package struct LeaseSettings: Hashable, Sendable {
             clockRateBound: 0.002)
     }
 
+    /// Returns these settings for another lease duration, with the same proportions.
+    ///
+    /// The inequalities of S6 are linear, so they continue to hold.
+    package func scaled(to leaseDuration: Duration) -> Self {
+        guard leaseDuration != self.leaseDuration else { return self }
+        let factor = leaseDuration / self.leaseDuration
+        func scale(_ duration: Duration) -> Duration {
+            .nanoseconds(Int64(Double(duration.wholeNanoseconds) * factor))
+        }
+        return Self(
+            leaseDuration: leaseDuration, heartbeatInterval: scale(self.heartbeatInterval),
+            softDeadline: scale(self.softDeadline), hardDeadline: scale(self.hardDeadline),
+            wakeUpLatency: scale(self.wakeUpLatency), killDuration: scale(self.killDuration),
+            clockRateBound: self.clockRateBound)
+    }
+
     /// Returns the problems that make these settings unsafe or unusable.
     ///
     /// The result is empty if the settings are valid.

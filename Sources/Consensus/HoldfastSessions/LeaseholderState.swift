@@ -17,15 +17,19 @@ package struct LeaseholderState: Hashable, Sendable {
     ///
     /// Only acknowledgments with this number count (S11).
     package let agentNumber: UInt64
-    private let settings: LeaseSettings
+    /// The settings of the heartbeats under the current configuration version.
+    private var settings: LeaseSettings
     private var voterCount: Int
-    /// The start of the lease that the voters of an earlier configuration version granted (M9).
-    private var inheritedStart: ClockReading?
+    /// The lease that the voters of an earlier configuration version granted, until it is renewed (M9).
+    private var inherited: InheritedLease?
     private var sequence: UInt64
     /// The send times of the heartbeats that can still renew the lease, by sequence number.
     private var sendTimes: [UInt64: ClockReading] = [:]
     private var newestAcknowledged: [HostName: ClockReading] = [:] {
-        didSet { self.renewedStart = self.majorityAcknowledged }
+        didSet {
+            self.renewedStart = self.majorityAcknowledged
+            if self.renewedStart != nil { self.inherited = nil }
+        }
     }
     /// The start of the lease that the voters of the current configuration version granted.
     ///
@@ -37,6 +41,11 @@ package struct LeaseholderState: Hashable, Sendable {
     /// A response to a probe may take as long as a response to a heartbeat.
     private var probes: [UInt64: Probe] = [:]
     private let createdAt: ClockReading
+
+    private struct InheritedLease: Hashable {
+        let start: ClockReading
+        let settings: LeaseSettings
+    }
 
     private struct Probe: Hashable {
         let sentAt: ClockReading
@@ -65,12 +74,19 @@ package struct LeaseholderState: Hashable, Sendable {
 
     private var majority: Int { self.voterCount / 2 + 1 }
 
-    /// Switches to the voters of the next configuration version (M9).
+    /// The settings with which the current lease was granted, which determine its deadlines (M19).
+    package var grantedSettings: LeaseSettings {
+        // mutant m19LeaseKeepsItsDuration: self.settings
+        self.inherited?.settings ?? self.settings
+    }
+
+    /// Switches to the voters and the lease settings of the next configuration version (M9, M19).
     ///
     /// The current lease stays valid until its deadline. Acknowledgments are counted from zero.
-    package mutating func reconfigure(voterCount: Int) {
+    package mutating func reconfigure(voterCount: Int, settings: LeaseSettings) {
         let start = self.start
-        self.inheritedStart = start
+        self.inherited = start.map { InheritedLease(start: $0, settings: self.grantedSettings) }
+        self.settings = settings
         self.voterCount = voterCount
         // mutant m7HeartbeatAcksReset: self.newestAcknowledged
         self.newestAcknowledged = [:]
@@ -100,7 +116,7 @@ package struct LeaseholderState: Hashable, Sendable {
         return .probe(sequence: self.probeSequence)
     }
 
-    /// Returns whether a lease that started at `start` has reached its hard deadline.
+    /// Returns whether a heartbeat or probe that was sent at `start` is too old to give a lease.
     private func hasExpired(_ start: ClockReading, at now: ClockReading) -> Bool {
         self.elapsed(since: start, at: now) >= self.settings.hardDeadline
     }
@@ -161,12 +177,7 @@ package struct LeaseholderState: Hashable, Sendable {
 
     /// The start of the lease: the latest heartbeat send time that a majority has acknowledged
     /// (S5).
-    package var start: ClockReading? {
-        guard let renewed = self.renewedStart, let inherited = self.inheritedStart else {
-            return self.renewedStart ?? self.inheritedStart
-        }
-        return renewed.bootNanoseconds < inherited.bootNanoseconds ? inherited : renewed
-    }
+    package var start: ClockReading? { self.renewedStart ?? self.inherited?.start }
 
     /// The latest send time that a majority of the current voters has acknowledged.
     private var majorityAcknowledged: ClockReading? {
@@ -182,8 +193,8 @@ package struct LeaseholderState: Hashable, Sendable {
     package var deadlines: (soft: ClockReading, hard: ClockReading)? {
         self.start.map {
             (
-                $0.advanced(by: self.settings.softDeadline),
-                $0.advanced(by: self.settings.hardDeadline)
+                $0.advanced(by: self.grantedSettings.softDeadline),
+                $0.advanced(by: self.grantedSettings.hardDeadline)
             )
         }
     }
@@ -191,14 +202,15 @@ package struct LeaseholderState: Hashable, Sendable {
     /// Returns whether the soft deadline still allows new launches.
     package func mayLaunch(at now: ClockReading) -> Bool {
         guard let start = self.start else { return false }
-        return self.elapsed(since: start, at: now) < self.settings.softDeadline
+        return self.elapsed(since: start, at: now) < self.grantedSettings.softDeadline
     }
 
     /// Returns whether the hard deadline has passed.
     ///
     /// Without a lease, the deadline is measured from the start of the session.
     package func isPastDeadline(at now: ClockReading) -> Bool {
-        self.hasExpired(self.start ?? self.createdAt, at: now)
+        self.elapsed(since: self.start ?? self.createdAt, at: now)
+            >= self.grantedSettings.hardDeadline
     }
 
     /// Returns an upper bound on the time that has elapsed since `start` (S8).
@@ -211,7 +223,7 @@ package struct LeaseholderState: Hashable, Sendable {
     /// lease.
     package func remaining(at now: ClockReading) -> Duration? {
         guard let start = self.start else { return nil }
-        let left = self.settings.hardDeadline - now.holderElapsed(since: start)
+        let left = self.grantedSettings.hardDeadline - now.holderElapsed(since: start)
         return left > .zero ? left : nil
     }
 
@@ -227,7 +239,10 @@ package struct LeaseholderState: Hashable, Sendable {
         func isLate(_ sent: ClockReading) -> Bool { now.holderElapsed(since: sent) >= duration }
         let acknowledgedCount = self.newestAcknowledged.values.filter { !isLate($0) }.count
         // Just after a reconfiguration, the majority of the previous voters still counts.
-        if let inherited = self.inheritedStart, !isLate(inherited) {
+        if let inherited = self.inherited,
+            now.holderElapsed(since: inherited.start)
+                < max(duration, inherited.settings.heartbeatInterval * 3)
+        {
             return max(acknowledgedCount, self.majority)
         }
         guard self.isPastDeadline(at: now) else { return acknowledgedCount }

@@ -51,7 +51,7 @@ package struct SessionHostMetadata: Hashable, Sendable {
     package var labels: [SessionLabel]
     /// The address at which the host's agent listens, for display.
     package var address: String
-    /// The lease duration (T) with which the session was opened.
+    /// The lease duration in the host configuration, which the cluster may not use yet (M19).
     package var leaseDuration: Duration
     /// The version of the host's agent, checked by features that need every host to be upgraded.
     package var release: String

@@ -47,6 +47,10 @@ package struct VoterLeaseTracker: Hashable, Sendable {
         var sequence: UInt64
         var startedAt: ClockReading
         var duration: Duration
+
+        func remaining(at now: ClockReading) -> Duration {
+            self.duration - now.voterElapsed(since: self.startedAt)
+        }
     }
 
     private struct Entry: Hashable, Sendable {
@@ -59,20 +63,24 @@ package struct VoterLeaseTracker: Hashable, Sendable {
 
     private var entries: [HostName: Entry] = [:]
     private let startedAt: ClockReading
-    private let leaseDuration: Duration
+    private let quarantine: Duration
+    /// The lease duration (T) of the current configuration.
+    package var leaseDuration: Duration
 
     /// Creates a voter without any running lease timers.
     ///
     /// - Parameters:
     ///   - records: The accepted session records, loaded from disk.
-    ///   - startedAt: The time at which this voter started. It expires no session for one lease
-    ///     duration after that (S7).
+    ///   - startedAt: The time at which this voter started.
     ///   - leaseDuration: The lease duration (T) of the current configuration.
+    ///   - quarantine: How long after its start this voter expires no session (S7, M8). It is at least T.
     package init(
-        records: [HostName: SessionRecord], startedAt: ClockReading, leaseDuration: Duration
+        records: [HostName: SessionRecord], startedAt: ClockReading, leaseDuration: Duration,
+        quarantine: Duration = .zero
     ) {
         self.startedAt = startedAt
         self.leaseDuration = leaseDuration
+        self.quarantine = max(quarantine, leaseDuration)
         self.entries = records.mapValues { Entry(record: $0, timer: nil) }
     }
 
@@ -105,12 +113,13 @@ package struct VoterLeaseTracker: Hashable, Sendable {
                 guard (heartbeat.agentNumber, heartbeat.sequence) > last else { return .stale }
             }
         }
+        // mutant s4LongerLeaseApplies: self.leaseDuration
+        let duration = max(heartbeat.leaseDuration, self.leaseDuration)
         // mutant s4HeartbeatArmsTimer: return .acknowledged
         entry.timer = Timer(
             epoch: heartbeat.epoch, nonce: heartbeat.nonce,
             agentNumber: heartbeat.agentNumber, sequence: heartbeat.sequence, startedAt: now,
-            // mutant s4LongerLeaseApplies: self.leaseDuration
-            duration: max(heartbeat.leaseDuration, self.leaseDuration))
+            duration: Self.extend(entry.timer, of: heartbeat.epoch, to: duration, at: now))
         self.entries[host] = entry
         invariant(
             self.refusesExpiry(of: host, epoch: heartbeat.epoch, at: now),
@@ -121,6 +130,15 @@ package struct VoterLeaseTracker: Hashable, Sendable {
                 "S2, S12: only the accepted open session is renewed")
         }
         return .acknowledged
+    }
+
+    /// Returns the duration of a restarted timer, which never ends earlier than before (M19).
+    private static func extend(
+        _ timer: Timer?, of epoch: Epoch, to duration: Duration, at now: ClockReading
+    ) -> Duration {
+        guard let timer, timer.epoch == epoch else { return duration }
+        // mutant m19TimerNeverShortens: duration
+        return max(duration, timer.remaining(at: now))
     }
 
     /// Returns whether `record` rules out the heartbeat, because its epoch is closed or is open
@@ -139,26 +157,17 @@ package struct VoterLeaseTracker: Hashable, Sendable {
     /// Returns whether this voter must currently reject a proposal that expires the session (S2,
     /// S7).
     package func refusesExpiry(of host: HostName, epoch: Epoch, at now: ClockReading) -> Bool {
-        // S7: a voter that has just started has lost its timers. The host may rely on a longer
-        // lease than this voter's own.
-        let hostLeaseDuration = self.entries[host]?.record?.details?.leaseDuration ?? .zero
-        if self.isQuarantined(for: max(hostLeaseDuration, self.leaseDuration), at: now) {
-            return true
-        }
+        // S7: a voter that has just started has lost its timers.
+        if self.isQuarantined(at: now) { return true }
         // mutant s2TimerBlocksExpiry: false
         guard let timer = self.entries[host]?.timer, timer.epoch >= epoch else { return false }
         return self.elapsed(since: timer.startedAt, at: now) < timer.duration
     }
 
-    /// Returns whether this voter started less than one lease duration ago, and so may not expire
-    /// any session (S7).
+    /// Returns whether this voter has started so recently that it may not expire any session (S7).
     package func isQuarantined(at now: ClockReading) -> Bool {
-        self.isQuarantined(for: self.leaseDuration, at: now)
-    }
-
-    private func isQuarantined(for duration: Duration, at now: ClockReading) -> Bool {
         // mutant s7Quarantine: false
-        self.elapsed(since: self.startedAt, at: now) < duration
+        self.elapsed(since: self.startedAt, at: now) < self.quarantine
     }
 
     /// Returns a lower bound on the time that has elapsed since `start` (S8).
@@ -177,13 +186,14 @@ package struct VoterLeaseTracker: Hashable, Sendable {
     ) {
         var entry = self.entries[host] ?? Entry()
         entry.record = record
-        if let details = record.details, (entry.timer?.epoch ?? 0) <= record.epoch {
+        if record.isOpen, (entry.timer?.epoch ?? 0) <= record.epoch {
             let isSame = entry.timer?.epoch == record.epoch && entry.timer?.nonce == record.nonce
             entry.timer = Timer(
                 epoch: record.epoch, nonce: record.nonce,
                 agentNumber: isSame ? entry.timer?.agentNumber ?? 0 : 0,
                 sequence: isSame ? entry.timer?.sequence ?? 0 : 0, startedAt: now,
-                duration: max(details.leaseDuration, self.leaseDuration))
+                duration: Self.extend(
+                    entry.timer, of: record.epoch, to: self.leaseDuration, at: now))
         }
         self.entries[host] = entry
     }
@@ -204,11 +214,11 @@ package struct VoterLeaseTracker: Hashable, Sendable {
     /// Returns the time until another session may expire, or `nil` if none can expire without a
     /// further event.
     package func nextExpiry(after now: ClockReading) -> Duration? {
-        let quarantine = self.leaseDuration - now.voterElapsed(since: self.startedAt)
+        let quarantine = self.quarantine - now.voterElapsed(since: self.startedAt)
         if quarantine > .zero { return quarantine }
         return self.entries.values.compactMap { entry -> Duration? in
             guard let timer = entry.timer, entry.record?.isOpen ?? true else { return nil }
-            let remaining = timer.duration - now.voterElapsed(since: timer.startedAt)
+            let remaining = timer.remaining(at: now)
             return remaining > .zero ? remaining : nil
         }.min()
     }

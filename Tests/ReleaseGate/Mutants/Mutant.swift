@@ -143,6 +143,14 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case m16PrefetchFromNextVoter
     /// A watermark report from a voter's replacement counts as the voter's own report.
     case m16WatermarkFromVoter
+    /// The quarantine shrinks together with the lease duration.
+    case m19BoundCoversBothDurations
+    /// The quarantine shrinks without a wait for the longer leases.
+    case m19LongerLeasesHaveEnded
+    /// A host applies a new duration to the lease that it already has.
+    case m19LeaseKeepsItsDuration
+    /// A heartbeat with a shorter duration shortens the voter's timer.
+    case m19TimerNeverShortens
     /// A host accepts messages from a voter that uses a different data directory.
     case m4KnownDirectory
     /// An agent keeps communicating after its virtual machine was cloned.

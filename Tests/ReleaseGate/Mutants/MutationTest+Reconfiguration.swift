@@ -316,7 +316,7 @@ extension MutationTest {
                     voterCount: 3, now: Self.clockReading(0))
                 _ = lease.nextKeepAlive(at: Self.clockReading(0))
                 _ = lease.acknowledged(by: Self.hostNames[2], sequence: 1)
-                lease.reconfigure(voterCount: 3)
+                lease.reconfigure(voterCount: 3, settings: .defaults())
                 _ = lease.nextKeepAlive(at: Self.clockReading(1))
                 return !lease.acknowledged(by: Self.hostNames[0], sequence: 2)
                     && lease.acknowledged(by: Self.hostNames[1], sequence: 2)

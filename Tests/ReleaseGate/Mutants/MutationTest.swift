@@ -104,6 +104,7 @@ struct MutationTest: Sendable {
         + Self.queueTests + Self.controllerTests + Self.sequenceTests + Self.membershipTests
         + Self.stateTransferTests
         + Self.reconfigurationTests + Self.tombstoneTests + Self.recoveryTests + Self.messageTests
-        + Self.availabilityTests + Self.supervisionTests + Self.externalStoreTests)
+        + Self.availabilityTests + Self.supervisionTests + Self.externalStoreTests
+        + Self.leaseDurationTests)
         .sorted { $0.mutant.rawValue < $1.mutant.rawValue }
 }

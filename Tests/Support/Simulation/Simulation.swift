@@ -65,6 +65,8 @@ package struct Simulation: Sendable {
     var distance = DistanceState()
     var wrongClock = WrongClockState()
     var drains = DrainState()
+    /// The lease duration of each host whose configuration has changed.
+    var leaseDurations: [Int: Duration] = [:]
     var workload: QueueWorkload
     var controllers = ControllerWorkload()
     var resource: SimulatedResource

@@ -22,7 +22,10 @@ package struct SimulationSettings: Sendable {
     package var entryCount = 0
     /// The fraction of client requests that target key-value entries.
     package var entryRequestFraction = 0.4
+    /// The first lease settings, which also bound the latencies of guards and kills.
     package var lease: LeaseSettings
+    /// How often per minute an operator configures one to three times the first lease duration (M19).
+    package var leaseChanges = 0.0
     package var plan: FaultPlan
     package internal(set) var engine = Engine.builtin
     /// The duration of fault injection, in virtual time.

@@ -10,6 +10,7 @@ enum ModelGroup: String, ExpressibleByArgument, CaseIterable {
     case claims
     case sequences
     case outages
+    case durations
     case all
 }
 
@@ -93,6 +94,11 @@ struct ExploreCommand: ParsableCommand {
                 ? OutageModel.Bounds.deep : OutageModel.Bounds.thorough
             {
                 status = max(status, self.check("outages: \(name)", OutageModel(bounds)))
+            }
+        }
+        if self.includes(.durations) {
+            for (name, bounds) in LeaseDurationModel.Bounds.thorough {
+                status = max(status, self.check("durations: \(name)", LeaseDurationModel(bounds)))
             }
         }
         return status

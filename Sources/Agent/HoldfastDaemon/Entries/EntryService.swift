@@ -244,8 +244,9 @@ final class EntryService {
         if let wait = arguments[.quorumWait] { return min(wait, arguments[.timeout] ?? wait) }
         guard let timeout = arguments[.timeout] else { return nil }
         // Fail quickly if this host has no quorum.
-        let hasQuorum = self.node.cache.health.status.quorum.isAvailable
-        return hasQuorum ? timeout : min(timeout, self.hostInfo.lease.heartbeatInterval * 2)
+        let status = self.node.cache.health.status
+        return status.quorum.isAvailable
+            ? timeout : min(timeout, status.lease.heartbeatInterval * 2)
     }
 
     // MARK: Bindings (C5)

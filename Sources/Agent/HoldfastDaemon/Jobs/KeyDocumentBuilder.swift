@@ -15,7 +15,6 @@ struct KeyDocumentBuilder {
     let cache: ClusterCache
     let host: HostName
     let now: EventTime
-    let lease: LeaseSettings
     let candidates: [PlacementOrder.Candidate]
 
     private var status: NodeStatus { self.cache.health.status }
@@ -31,7 +30,6 @@ struct KeyDocumentBuilder {
         self.cache = cache
         self.host = hostInfo.host
         self.now = now
-        self.lease = hostInfo.lease
         self.candidates = cache.candidates(at: now)
     }
 
@@ -403,7 +401,7 @@ struct KeyDocumentBuilder {
         }
         guard let silence = self.cache.silence(of: owner, at: self.now) else { return nil }
         if self.cache.isReachable(owner, at: self.now),
-            silence >= self.lease.heartbeatInterval.scaled(by: 2)
+            silence >= self.status.lease.heartbeatInterval.scaled(by: 2)
         {
             // The host may have restarted and lost its runs.
             return (
@@ -412,7 +410,7 @@ struct KeyDocumentBuilder {
                     + "\(Int(silence.inSeconds))s; another host takes over if the lease expires"
             )
         }
-        guard silence >= min(self.status.livenessTimeout, self.lease.hardDeadline) else {
+        guard silence >= min(self.status.livenessTimeout, self.status.lease.hardDeadline) else {
             return nil
         }
         let reason =
@@ -420,11 +418,11 @@ struct KeyDocumentBuilder {
             + "takes over if its lease expires"
         // The job may run until its host's deadline. A host that is itself partitioned cannot know
         // the state.
-        guard self.status.quorum.isAvailable, silence >= self.lease.hardDeadline else {
+        guard self.status.quorum.isAvailable, silence >= self.status.lease.hardDeadline else {
             return (.unknown, reason)
         }
         // If no other host heard the holder, its session would be closed by now (S2, S3).
-        guard silence < self.lease.leaseDuration.scaled(by: 2) else { return nil }
+        guard silence < self.status.lease.leaseDuration.scaled(by: 2) else { return nil }
         return (.frozen, reason)
     }
 

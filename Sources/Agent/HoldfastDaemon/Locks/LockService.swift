@@ -4,6 +4,7 @@ import HoldfastGuardCore
 import HoldfastNode
 import HoldfastRecords
 import HoldfastServer
+import HoldfastSessions
 import NIOCore
 
 /// Serves the API requests for locks.
@@ -372,11 +373,13 @@ final class LockService {
         self.leaseCheck = (dueAt, task)
     }
 
+    private var lease: LeaseSettings { self.node.cache.health.status.lease }
+
     /// The soft deadline on `CLOCK_BOOTTIME`, as of the last refresh.
     ///
     /// A restarted agent does not know it until it has renewed the lease.
     private var softDeadline: Duration? {
-        let (lease, health) = (self.context.hostInfo.lease, self.node.cache.health)
+        let (lease, health) = (self.lease, self.node.cache.health)
         guard case .serving(_, let remaining?) = health.status.session else { return nil }
         return .nanoseconds(health.at.clocks.bootNanoseconds) + remaining
             - (lease.hardDeadline - lease.softDeadline)
@@ -386,7 +389,7 @@ final class LockService {
     ///
     /// That is halfway between the deadlines, so that the decision of a working agent arrives first.
     private func validity(_ softDeadline: Duration, for holder: Subscription) -> Double {
-        let lease = self.context.hostInfo.lease
+        let lease = self.lease
         return (softDeadline + (lease.hardDeadline - lease.softDeadline) / 2 + holder.clockOffset)
             .inSeconds
     }
@@ -415,7 +418,7 @@ final class LockService {
             }
         }
         guard hasHolders else { return }
-        let interval = self.context.hostInfo.lease.heartbeatInterval / 2
+        let interval = min(self.lease.heartbeatInterval / 2, .milliseconds(500))
         self.scheduleLeaseCheck(in: min(interval, untilSoft ?? Self.leaseCheckDelay))
     }
 
@@ -434,7 +437,7 @@ final class LockService {
         let needsValidity = subscription.wantsRenewals && !subscription.isResumed
         let latest =
             .nanoseconds(NodeDriver.now().clocks.bootNanoseconds)
-            + self.context.hostInfo.lease.softDeadline
+            + self.lease.softDeadline
         guard subscription.hold == .uncontained else {
             // An upper bound serves until the first check, because the guard enforces the deadline.
             if needsValidity { grant.validUntil = self.validity(latest, for: subscription) }

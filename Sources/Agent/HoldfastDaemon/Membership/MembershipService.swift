@@ -140,7 +140,7 @@ final class MembershipService {
                 let warning =
                     isReachable
                     ? ", but is still up. Its jobs stop within "
-                        + "\(DurationFormat.format(self.hostInfo.lease.leaseDuration)). Run 'holdfast "
+                        + "\(DurationFormat.format(self.cache.health.status.lease.leaseDuration)). Run 'holdfast "
                         + "leave' on \(host)"
                     : ""
                 completion(
@@ -511,7 +511,7 @@ final class MembershipService {
         var summary = summary
         if counts {
             let now = NodeDriver.now()
-            let limit = self.hostInfo.lease.heartbeatInterval.scaled(by: 2.5)
+            let limit = self.cache.health.status.lease.heartbeatInterval.scaled(by: 2.5)
             let unreachable = voters.filter { host in
                 host != self.hostInfo.host
                     && (self.cache.silence(of: host, at: now).map { $0 > limit } ?? false

@@ -152,7 +152,8 @@ final class JobPortProxyController {
     }
 
     private var roundInterval: TimeAmount {
-        TimeAmount(min(self.context.hostInfo.lease.heartbeatInterval / 2, .milliseconds(500)))
+        TimeAmount(
+            min(self.node.cache.health.status.lease.heartbeatInterval / 2, .milliseconds(500)))
     }
 
     /// Schedules the next round.

@@ -60,6 +60,7 @@ final class StoreRestoreOperation {
         completion: @escaping Step
     ) {
         self.call(.list(after: last, limit: Self.pageLimit)) { page in
+            self.longestLease = max(self.longestLease, self.head?.longestLeaseDuration ?? .zero)
             let all = try? page.rows.map(RegisterRow.init)
             for row in all ?? [] { self.findVoter(in: row) }
             guard let rows = all?.filter(\.register.isBackedUp),

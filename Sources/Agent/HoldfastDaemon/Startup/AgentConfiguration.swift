@@ -73,7 +73,6 @@ struct AgentConfiguration: Sendable {
         case is LogDirectoryFailure: new.logsDirectory != old.logsDirectory
         case is DataDirectoryAdvice.Failure:
             new.dataDirectory != old.dataDirectory || new.name != old.name
-                || new.lease.leaseDuration != old.lease.leaseDuration
         default: false
         }
     }

@@ -79,21 +79,13 @@ struct ConfigurationChange {
     /// The changes with which the agent would refuse to start.
     var refusals: [ConfigurationProblem] {
         let (old, new) = (self.old, self.new)
-        guard self.isMember, new.dataDirectory == old.dataDirectory else { return [] }
-        var problems: [ConfigurationProblem] = []
-        if new.name != old.name {
-            problems.append(
-                ConfigurationProblem(
-                    "name", "a member of a cluster cannot be renamed",
-                    next: "set 'name: \(old.name)'"))
+        guard self.isMember, new.dataDirectory == old.dataDirectory, new.name != old.name else {
+            return []
         }
-        if new.lease.leaseDuration != old.lease.leaseDuration {
-            problems.append(
-                ConfigurationProblem(
-                    "lease.term", "the term is fixed when the cluster is created",
-                    next: "set 'term: \(DurationFormat.format(old.lease.leaseDuration))'"))
-        }
-        return problems
+        return [
+            ConfigurationProblem(
+                "name", "a member of a cluster cannot be renamed", next: "set 'name: \(old.name)'")
+        ]
     }
 
     /// Returns the status of the agent at a Unix socket, or `nil` if it is silent for 5 seconds.

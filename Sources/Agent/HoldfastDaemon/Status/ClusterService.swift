@@ -88,7 +88,7 @@ final class ClusterService {
         if !record.isOpen {
             document.state = .down
         } else if host != self.hostInfo.host, let silence,
-            silence > self.hostInfo.lease.heartbeatInterval.scaled(by: 2.5)
+            silence > self.node.cache.health.status.lease.heartbeatInterval.scaled(by: 2.5)
         {
             document.state = .suspected
         } else {
@@ -393,7 +393,7 @@ final class ClusterService {
         return [
             "lease renewal was delayed by \(late) s (\(delay.cause)) "
                 + "\(DurationFormat.format(.seconds(ago.components.seconds))) ago. Jobs on this "
-                + "host are frozen after \(self.hostInfo.lease.hardDeadline.inSeconds) s without a renewal"
+                + "host are frozen after \(self.node.cache.health.status.lease.hardDeadline.inSeconds) s without a renewal"
         ]
     }
 

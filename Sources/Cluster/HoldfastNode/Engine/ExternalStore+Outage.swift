@@ -42,6 +42,9 @@ extension ExternalStore {
     /// The monotonic time of the next request for promises, or `nil` if none is needed.
     var nextPromiseRequestNanoseconds: Int64? {
         if self.ownership?.loss != nil { return self.renewals.nextRequestNanoseconds(self.lease) }
+        // M19: a successor takes its quarantine from the head.
+        guard self.ownership?.head.longestLeaseDuration ?? .zero >= self.currentLease.leaseDuration
+        else { return nil }
         // mutant v12PromisesAreRequested: false
         guard !self.renewals.isEmpty,
             let start = self.waitStart

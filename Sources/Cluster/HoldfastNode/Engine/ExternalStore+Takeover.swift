@@ -180,6 +180,9 @@ extension ExternalStore {
         next.voter = self.localVoter
         let standbys = Set(head.standbys + [head.voter.acceptor]).subtracting([next.voter.acceptor])
         next.standbys = standbys.sorted()
+        // M19: the store may have lost the commit that lengthened the leases.
+        next.longestLeaseDuration = max(
+            head.longestLeaseDuration, context.configuration.longestLeaseDuration)
         next.nonce = outbox.randomness.next()
         next.state = .serving
         next.commitNumber += 1
@@ -245,7 +248,9 @@ extension ExternalStore {
     ) {
         var head = StoreHead(
             cluster: configuration.cluster, version: configuration.version, voter: self.localVoter,
-            nonce: outbox.randomness.next(), state: .uploading)
+            nonce: outbox.randomness.next(), state: .uploading,
+            leaseDuration: configuration.leaseDuration,
+            longestLeaseDuration: configuration.longestLeaseDuration)
         // The numbers of an interrupted upload continue, because other hosts may have seen them.
         if let before = bytes.flatMap({ try? StoreHead(bytes: $0) }), before.cluster == head.cluster
         {

@@ -109,7 +109,10 @@ struct ExternalStore: Sendable {
         let deadlineNanoseconds: Int64
     }
 
-    let lease: LeaseSettings
+    /// The settings that pace all calls, which on the voter may still be those of a shorter lease (M19).
+    var lease: LeaseSettings
+    /// The settings of the current configuration.
+    private(set) var currentLease: LeaseSettings
     let localVoter: ClusterConfiguration.Voter
     private let configuredEngine: Engine
     /// The engine of this host's cluster.
@@ -172,7 +175,7 @@ struct ExternalStore: Sendable {
     private var isProblemLogged = false
 
     init(settings: NodeSettings, restoring durable: DurableAcceptorState, engine: Engine?) {
-        self.lease = settings.lease
+        (self.lease, self.currentLease) = (settings.lease, settings.lease)
         self.localVoter = .init(host: settings.host, acceptor: durable.acceptor)
         self.configuredEngine = settings.engine
         self.engine = engine ?? .builtin
@@ -232,8 +235,18 @@ struct ExternalStore: Sendable {
         }
     }
 
+    /// Switches to other lease settings, but keeps a voter's faster pace for the leases that it has granted.
+    mutating func use(_ lease: LeaseSettings) {
+        self.currentLease = lease
+        guard self.ownership == nil || lease.leaseDuration < self.lease.leaseDuration else {
+            return
+        }
+        // The limit on renewals may lie a tenth of the longer interval ahead.
+        (self.lease, self.renewalNanoseconds) = (lease, .min / 2)
+    }
+
     private mutating func resign() {
-        self.ownership = nil
+        (self.ownership, self.lease) = (nil, self.currentLease)
         (self.queue, self.renewals) = (StoreCommitQueue(), LeaseRenewalQueue())
         (self.headCall, self.listCall, self.observed) = (nil, nil, nil)
         (self.isStalled, self.isIsolated) = (false, false)
@@ -365,7 +378,12 @@ struct ExternalStore: Sendable {
         next.head.commitNumber += 1
         next.head.ceiling = max(owned.head.ceiling, context.acceptor.highestCounter)
         next.head.standbys = owned.standbys.sorted()
+        if context.configuration.version == owned.version {
+            next.head.leaseDuration = context.configuration.leaseDuration
+            next.head.longestLeaseDuration = context.configuration.longestLeaseDuration
+        }
         if !commit.puts.isEmpty || !commit.deletes.isEmpty
+            || next.head.leaseDuration != owned.head.leaseDuration
             || next.head.standbys != owned.head.standbys
         {
             next.head.lastChange = next.head.commitNumber

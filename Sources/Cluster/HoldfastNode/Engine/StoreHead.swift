@@ -29,9 +29,12 @@ package struct StoreHead: Hashable, Sendable {
     /// Random bits that a process draws each time it acquires the head.
     package var nonce: UInt64
     package var state: State
+    /// The lease duration of the configuration, and its bound on all outstanding leases (M19).
+    package var leaseDuration: Duration
+    package var longestLeaseDuration: Duration
     /// A counter that increases with each commit of this cluster.
     package var commitNumber: UInt64 = 1
-    /// The number of the latest commit that changed the rows, the voter or the standbys.
+    /// The number of the latest commit that changed the rows, the voter, the standbys or a duration.
     package var lastChange: UInt64 = 1
     /// The version and the commit number of the latest takeover.
     package var takeoverVersion: UInt64 = 0
@@ -52,19 +55,21 @@ package struct StoreHead: Hashable, Sendable {
 
     /// Returns the configuration that this head stands for, given any other one of its cluster.
     ///
-    /// Only the version and the voter ever change. The voter counts as its own predecessor,
-    /// because no other host is asked for rows.
+    /// Only the version, the voter and the durations ever change. The voter counts as its own
+    /// predecessor, because no other host is asked for rows.
     package func configuration(like other: ClusterConfiguration) -> ClusterConfiguration {
         var configuration = other
         configuration.version = self.version
         configuration.voters = [self.voter]
         configuration.previousVoters = [self.voter]
+        configuration.leaseDuration = self.leaseDuration
+        configuration.longestLeaseDuration = self.longestLeaseDuration
         return configuration
     }
 }
 
 extension StoreHead {
-    private static let format: UInt8 = 2
+    private static let format: UInt8 = 3
 
     /// The encoded head: a format version, followed by the fields in order.
     package var bytes: [UInt8] {
@@ -76,6 +81,8 @@ extension StoreHead {
         out.write(self.voter.acceptor)
         out.write(self.nonce)
         out.write(self.state.rawValue)
+        out.write(self.leaseDuration)
+        out.write(self.longestLeaseDuration)
         out.write(self.commitNumber)
         out.write(self.lastChange)
         out.write(self.takeoverVersion)
@@ -96,6 +103,8 @@ extension StoreHead {
             cluster: try input.identifier(), version: try input.counter(),
             voter: .init(host: try input.hostName(), acceptor: try input.identifier()),
             nonce: try input.integer(), state: try input.tag(State.self),
+            leaseDuration: try input.leaseDuration(),
+            longestLeaseDuration: try input.leaseDuration(),
             commitNumber: try input.counter(), lastChange: try input.counter(),
             takeoverVersion: try input.counter(), takeoverCommit: try input.counter(),
             ceiling: try input.counter(),

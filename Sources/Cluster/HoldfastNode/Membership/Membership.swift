@@ -57,18 +57,6 @@ struct Membership: Sendable {
         self.activateMembers()
     }
 
-    /// The reason why this host must not run with its stored configuration, if there is one.
-    var failure: FatalNodeError? {
-        guard let configuration = self.configuration else { return nil }
-        // Voters wait for the lease duration T before they expire a session. A host with a
-        // different T could keep running after that (S7).
-        guard configuration.leaseDuration == self.settings.lease.leaseDuration else {
-            return .changedConfiguration(
-                "lease.term was \(configuration.leaseDuration.inSeconds) s")
-        }
-        return nil
-    }
-
     // MARK: Members
 
     /// Updates the member list from the learned host and session records.

@@ -103,6 +103,7 @@ extension Node {
         guard let configuration = self.configuration else { return }
         self.outbox.logEvent(
             .votersChanged, host: self.settings.host, self.describeVoters(of: configuration))
+        self.useLeaseDuration(of: configuration)
         // mutant m8WaitStartsAtActivation: do { self.recovery.startWait(at: self.now.clocks) }
         self.reconfiguration.didSeal()
         self.recordInterruptionIfAny()
@@ -154,8 +155,8 @@ extension Node {
             self.outbox.timers.cancel(.stateTransfer)
             self.sessionVoter = VoterLeaseTracker(
                 records: [:], startedAt: self.now.clocks,
-                leaseDuration: max(
-                    self.settings.lease.leaseDuration, configuration.longestLeaseDuration))
+                leaseDuration: configuration.leaseDuration,
+                quarantine: configuration.longestLeaseDuration)
             return
         }
         guard self.prepareToVote(in: configuration),
@@ -400,9 +401,9 @@ extension Node {
                 // mutant m8Quarantine: self.now.clocks.advanced(by: .zero - configuration.longestLeaseDuration)
                 // mutant m8WaitStartsAtActivation: self.recovery.waitStart ?? self.now.clocks
                 startedAt: activation.quarantineStart ?? self.now.clocks,
-                // mutant m8LongestLease: self.settings.lease.leaseDuration
-                leaseDuration: max(
-                    self.settings.lease.leaseDuration, configuration.longestLeaseDuration))
+                leaseDuration: configuration.leaseDuration,
+                // mutant m8LongestLease: configuration.leaseDuration
+                quarantine: configuration.longestLeaseDuration)
             self.ttlTracker = TTLTracker(startedAt: self.now.clocks)
             // The quarantine replaces the grace period (S13).
             self.quorumContact = QuorumReachability(

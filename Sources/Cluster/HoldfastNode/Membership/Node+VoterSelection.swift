@@ -22,6 +22,7 @@ extension Node {
             orWithHeartbeatEvery: self.settings.lease.heartbeatInterval)
         self.observeDownVoters()
         self.appointReplicaIfNeeded()
+        let activeTime = self.trackLeaseDuration()
         if let next = self.voterChange.next, self.isMajorityActive,
             next.version <= self.configuration?.version ?? 0
         {
@@ -41,7 +42,9 @@ extension Node {
             "M13: only a host that is up takes a voter slot")
         let next =
             voters == configuration.voters
-            ? self.mayVote ? self.tombstoneCollection : nil
+            ? activeTime.flatMap {
+                self.leaseChange(of: configuration, activeFor: $0) ?? self.tombstoneCollection
+            }
             : configuration.next(voters: voters, desiredVoterCount: configuration.desiredVoterCount)
         guard let next, self.shouldInitiate(among: self.coordinators) else { return }
         self.startVoterChange(to: next)
@@ -88,7 +91,10 @@ extension Node {
         func list(_ voters: [ClusterConfiguration.Voter]) -> String {
             voters.map(\.host.text).joined(separator: ", ")
         }
-        let text = "version \(configuration.version): \(list(configuration.voters))"
+        var text = "version \(configuration.version): \(list(configuration.voters))"
+        if configuration.leaseDuration != self.settings.lease.leaseDuration {
+            text += "; the lease term is now \(DurationFormat.format(configuration.leaseDuration))"
+        }
         let added = configuration.voters.filter { !configuration.previousVoters.contains($0) }
         let down = configuration.previousVoters.filter {
             !configuration.voters.contains($0) && self.isMember($0)

@@ -47,6 +47,8 @@ struct Reconfiguration: Sendable {
     private var pendingActivation: Activation?
     /// The voters that are known to have activated the newest version.
     private var activatedVoters: Set<HostName> = []
+    /// The latest active version, and since when all versions up to it had its lease duration (M19).
+    private var steadyLease: (version: UInt64, duration: Duration, since: ClockReading)?
 
     init(host: HostName) { self.host = host }
 
@@ -151,6 +153,21 @@ struct Reconfiguration: Sendable {
 
     /// Resets the set of activated voters, because a newer configuration has taken effect.
     mutating func didSeal() { self.activatedVoters = [] }
+
+    /// Records that this voter is active, and returns for how long it has been with the same lease duration.
+    mutating func recordActivity(in configuration: ClusterConfiguration, at now: ClockReading)
+        -> Duration
+    {
+        var since = now
+        // A skipped version may have had a longer duration.
+        if let last = self.steadyLease, last.duration == configuration.leaseDuration,
+            last.version + 1 >= configuration.version
+        {
+            since = last.since
+        }
+        self.steadyLease = (configuration.version, configuration.leaseDuration, since)
+        return now.voterElapsed(since: since)
+    }
 
     /// Records that a voter has activated the configuration.
     ///

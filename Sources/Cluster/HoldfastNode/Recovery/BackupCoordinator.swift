@@ -37,7 +37,7 @@ struct BackupCoordinator: Sendable {
 
     private var backups = SortedMap<UInt64, Backup>()
     /// The interval after which an unanswered request is sent again.
-    private let retryInterval: Duration
+    var retryInterval: Duration
     /// The time for which a voter's reply may wait for an external store (V11).
     var replyDelay = Duration.zero
 

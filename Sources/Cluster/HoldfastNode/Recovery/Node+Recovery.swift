@@ -90,6 +90,12 @@ extension Node {
         invariant(next.origin?.base ?? 0 > highest, "R7: the base is above every stored counter")
         // This must be one transaction, because the copied rows are not votes of the old cluster.
         let copied = self.adopt(rows)
+        // M19: the lost hosts may have switched to any duration that a host had asked for.
+        var next = next
+        next.longestLeaseDuration = Self.sessions(of: self.acceptor).values
+            .compactMap(\.details?.leaseDuration)
+            .reduce(
+                max(next.longestLeaseDuration, self.settings.configuredLease.leaseDuration), max)
         let number = self.acceptor.nextWrite()
         self.discardReplies()
         self.membership.adopt(next, onceWritten: number)

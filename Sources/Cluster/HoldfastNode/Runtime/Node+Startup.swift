@@ -17,7 +17,6 @@ extension Node {
             self.checkForRollback(lost.expectedCommitNumber)
         }
         guard self.verifyVMGeneration() else { return self.stopAsClone() }
-        if let failure = self.membership.failure { return self.outbox.add(.halt(failure)) }
         if self.configuration == nil {
             self.outbox.logEvent(
                 .warning, host: self.settings.host, "this host is not in a cluster")
@@ -33,6 +32,7 @@ extension Node {
     /// The host votes once its disk is verified to be complete (D4).
     mutating func didJoinCluster() {
         guard let configuration = self.configuration else { return }
+        self.useLeaseDuration(of: configuration)
         self.reconfigureExternalStore(with: configuration)
         self.outbox.add(.membersChanged(self.membership.members))
         self.admissions.didJoin(configuration, &self.outbox)

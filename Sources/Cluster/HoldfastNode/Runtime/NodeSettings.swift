@@ -17,7 +17,10 @@ package struct NodeSettings: Sendable {
     package var release = ""
     /// The user of jobs that specify none, for error messages.
     package var defaultJobUser: String?
-    package var lease: LeaseSettings
+    /// The lease settings of the host configuration.
+    let configuredLease: LeaseSettings
+    /// The configured lease settings, scaled to the cluster's lease duration (M19).
+    package private(set) var lease: LeaseSettings
     /// The engine that the driver can reach, on which this host also creates a cluster.
     package var engine = Engine.builtin
     /// The maximum duration of a user request.
@@ -53,6 +56,11 @@ package struct NodeSettings: Sendable {
         self.incarnation = incarnation
         self.labels = labels
         self.address = address
+        self.configuredLease = lease
         self.lease = lease
+    }
+
+    mutating func useLeaseDuration(of configuration: ClusterConfiguration) {
+        self.lease = self.configuredLease.scaled(to: configuration.leaseDuration)
     }
 }

@@ -30,7 +30,7 @@ struct LocalSession: Sendable {
         case extended
     }
 
-    private let settings: NodeSettings
+    var settings: NodeSettings
     /// The address that this host advertises, or an empty string if it has none.
     var address: String
     /// Whether this host can be the voter of a cluster with an external store.
@@ -77,6 +77,12 @@ struct LocalSession: Sendable {
         return SessionID(host: self.settings.host, epoch: lease.epoch)
     }
 
+    /// The settings with which the lease was granted, or else those of the next one.
+    var grantedSettings: LeaseSettings {
+        guard case .serving(let lease) = self.phase else { return self.settings.lease }
+        return lease.grantedSettings
+    }
+
     /// Returns whether the lease and the guard currently permit launching a process.
     func mayLaunch(at now: ClockReading) -> Bool {
         guard case .serving(let lease) = self.phase, let link = self.guardLink,
@@ -93,7 +99,8 @@ struct LocalSession: Sendable {
         _ hello: GuardHello, _ configuration: ClusterConfiguration?, _ outbox: inout Outbox
     ) -> [Output] {
         self.guardLink = ConnectedGuard(
-            hello: hello, isShuttingDown: hello.isShuttingDown, isFenced: hello.isFenced)
+            hello: hello, isShuttingDown: hello.isShuttingDown, isFenced: hello.isFenced,
+            session: hello.session)
         // S10: the death of this guard will prove nothing about the processes of an earlier guard.
         // mutant s10ProofIsForOneGuard: self.orphan
         self.orphan = nil
@@ -190,7 +197,7 @@ struct LocalSession: Sendable {
     private var details: SessionHostMetadata {
         SessionHostMetadata(
             labels: self.settings.labels.map { SessionLabel(name: $0.name, value: $0.value) },
-            address: self.address, leaseDuration: self.settings.lease.leaseDuration,
+            address: self.address, leaseDuration: self.settings.configuredLease.leaseDuration,
             release: self.settings.release, reachesStore: self.reachesStore)
     }
 
@@ -229,13 +236,17 @@ struct LocalSession: Sendable {
             return self.scheduleRead(&outbox)
         }
         self.phase = .adopting(epoch, nonce)
-        outbox.add(
-            .sendToGuard(
-                .adopt(
-                    GuardSession(
-                        epoch: epoch, nonce: nonce, owner: self.acceptor,
-                        fencingBudget: self.settings.lease.hardDeadline,
-                        wakeUpDelay: self.settings.lease.guardWakeUpLatency))))
+        let session = self.guardSession(epoch, nonce, self.settings.lease)
+        self.guardLink?.session = session
+        outbox.add(.sendToGuard(.adopt(session)))
+    }
+
+    private func guardSession(_ epoch: Epoch, _ nonce: Nonce, _ lease: LeaseSettings)
+        -> GuardSession
+    {
+        GuardSession(
+            epoch: epoch, nonce: nonce, owner: self.acceptor, fencingBudget: lease.hardDeadline,
+            wakeUpDelay: lease.guardWakeUpLatency)
     }
 
     /// Starts the lease after the guard has adopted the newly opened session.
@@ -268,7 +279,13 @@ struct LocalSession: Sendable {
     /// Sends a heartbeat to renew the lease, or a probe if the lease is past its deadline.
     mutating func sendHeartbeat(_ configuration: ClusterConfiguration?, _ outbox: inout Outbox) {
         guard case .serving(var lease) = self.phase else { return }
-        let interval = self.settings.lease.heartbeatInterval
+        var interval = self.settings.lease.heartbeatInterval
+        // M19: the guard may still enforce a shorter lease.
+        if let limit = self.guardLink?.session?.fencingBudget,
+            limit < self.settings.lease.hardDeadline
+        {
+            interval = min(interval, limit / 4)
+        }
         let jitter = outbox.randomness.duration(upTo: interval.scaled(by: 0.1))
         outbox.setTimer(.heartbeat, after: interval.scaled(by: 0.95) + jitter)
         // S11: the lease is renewed only while the guard responds and the local disk commits.
@@ -351,6 +368,11 @@ struct LocalSession: Sendable {
         guard case .serving(let lease) = self.phase, var link = self.guardLink,
             let deadlines = lease.deadlines
         else { return }
+        // M19: the guard's limits must be those of the lease whose deadlines it enforces.
+        let session = self.guardSession(lease.epoch, lease.nonce, lease.grantedSettings)
+        if let known = exchange(&link.session, with: session), known != session {
+            outbox.add(.sendToGuard(.adopt(session)))
+        }
         link.lastRenewalSent += 1
         if link.waitingSince == nil { link.waitingSince = outbox.now.clocks }
         self.guardLink = link
@@ -388,7 +410,7 @@ struct LocalSession: Sendable {
     /// Continues the session with the voters of a new configuration (M9).
     mutating func reconfigure(with configuration: ClusterConfiguration) {
         guard case .serving(var lease) = self.phase else { return }
-        lease.reconfigure(voterCount: configuration.voters.count)
+        lease.reconfigure(voterCount: configuration.voters.count, settings: self.settings.lease)
         self.phase = .serving(lease)
     }
 

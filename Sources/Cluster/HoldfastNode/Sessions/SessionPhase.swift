@@ -34,6 +34,8 @@ struct ConnectedGuard: Equatable, Sendable {
     var hello: GuardHello
     var isShuttingDown: Bool
     var isFenced: Bool
+    /// The session that the guard was last told to serve.
+    var session: GuardSession?
     var lastRenewalSent: UInt64 = 0
     var lastRenewalConfirmed: UInt64 = 0
     /// The time since which the guard has owed a confirmation of a lease renewal.

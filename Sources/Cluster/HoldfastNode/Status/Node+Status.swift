@@ -1,7 +1,7 @@
 package import HoldfastCore
 package import HoldfastGuardCore
 package import HoldfastPaxos
-import HoldfastSessions
+package import HoldfastSessions
 
 /// The status of a node, computed from local state without contacting other hosts.
 package struct NodeStatus: Hashable, Sendable {
@@ -124,6 +124,8 @@ package struct NodeStatus: Hashable, Sendable {
     package var unreachableMembers: [HostName] = []
     /// The state of the external store, or `nil` on the built-in engine.
     package var store: StoreHealth?
+    /// The settings with which this host's lease was granted, or else those of the next one (M19).
+    package var lease = LeaseSettings.defaults()
 
     package init(
         session: Session, votingState: VotingState = .voting, quorum: Quorum,
@@ -201,6 +203,7 @@ extension Node {
             runCount: self.runs.liveCount, endedCount: self.runs.ended.count,
             configuration: self.configuration)
         status.removedAt = self.admissions.removedAt
+        status.lease = self.session.grantedSettings
         status.store = self.storeHealth(at: now.clocks)
         status.replica = self.replicaHost
         if !quorum.isAvailable {

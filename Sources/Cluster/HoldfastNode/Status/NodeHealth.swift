@@ -48,7 +48,7 @@ package struct NodeHealth: Sendable {
     ///
     /// It is set only on request.
     package var recovery: RecoveryPreviewSnapshot?
-    /// Warnings about differences between the hosts' clocks and time zones.
+    /// Warnings about differences between the hosts' clocks, time zones and lease terms.
     ///
     /// They are set only on request.
     package var warnings: [String] = []
@@ -111,6 +111,7 @@ extension Node {
         case .basic: break
         case .warnings:
             health.warnings = self.scheduleWarnings
+            if let warning = self.leaseDurationWarning { health.warnings.append(warning) }
             let host = self.settings.host
             health.wrongClock = self.wrongClocks.first { $0.host == host }?.text
         case .recovery(let hosts):

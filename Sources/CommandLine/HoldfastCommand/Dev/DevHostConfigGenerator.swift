@@ -7,7 +7,7 @@ enum DevHostConfigGenerator {
         -> String
     {
         var lines = [
-            "# Written by 'holdfast dev'. Do not change the ports or the lease term.",
+            "# Written by 'holdfast dev'. Do not change the ports.",
             "name: \(name)", "listen: 127.0.0.1:\(port)", "ports: 127.0.0.\(name.dropFirst())",
         ]
         // Only root can launch jobs as any user.

@@ -23,7 +23,8 @@ extension GuardStateMachine {
     ///
     /// The guard serves one session at a time, and never a retired one (S10, S11).
     private mutating func adopt(_ session: GuardSession) -> [GuardEffect] {
-        guard self.shutdownState == .notRequested, self.retiring == nil,
+        // The jobs of a guard that shuts down need the lease until they have stopped.
+        guard self.shutdownState == .notRequested || self.served != nil, self.retiring == nil,
             // mutant s10RetiredForever: true
             session.epoch > self.retiredThrough
         else { return [.disconnectAgent] }

@@ -38,7 +38,6 @@ extension EndToEndTests {
                     ("lables", "{zone: a}", "did you mean 'labels'"),
                     ("http", "[7480", file + ":"),
                     ("name", "h9", "name"),
-                    ("lease", "{term: 9s}", "lease.term"),
                     ("data", "elsewhere", "this host's data is in"),
                     ("logs", "/proc/logs", "/proc/logs"),
                     ("socket", "/proc/api.sock", "/proc"),

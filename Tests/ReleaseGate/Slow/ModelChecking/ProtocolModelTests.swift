@@ -69,6 +69,12 @@ struct ProtocolModelTests {
         try Self.verify("outages", OutageModel.Bounds.small.map { ($0, OutageModel($1)) })
     }
 
+    @Test("Changes of the lease duration satisfy I6 under delays and restarts")
+    func durations() throws {
+        try Self.verify(
+            "durations", LeaseDurationModel.Bounds.small.map { ($0, LeaseDurationModel($1)) })
+    }
+
     // MARK: - Bugs that the checker must detect
 
     @Test(

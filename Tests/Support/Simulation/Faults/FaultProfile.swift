@@ -45,6 +45,8 @@ package enum FaultProfile: String, CaseIterable, Sendable {
     case drains
     /// The faults of `locks`, while some holders are never killed, and an operator breaks locks.
     case servers
+    /// An operator changes the lease duration, while hosts are partitioned and agents restart.
+    case durations
     /// Partitions, with kills that take effect too late.
     ///
     /// This breaks an assumption, so violations are expected.
@@ -91,6 +93,7 @@ package enum FaultProfile: String, CaseIterable, Sendable {
         case .distance: return Self.distance(seed)
         case .clocks: return Self.clocks(seed)
         case .drains: return Self.drains(seed)
+        case .durations: return Self.durations(seed)
         case .undying:
             var settings = Self.short(seed, keys: 1, Self.partitions(_:))
             settings.plan.slowKills = 1
@@ -107,6 +110,17 @@ package enum FaultProfile: String, CaseIterable, Sendable {
         settings.faultPhase = .seconds(30)
         settings.convergencePhase = .seconds(30)
         change(&settings.plan)
+        return settings
+    }
+
+    private static func durations(_ seed: UInt64) -> SimulationSettings {
+        var settings = Self.short(seed, keys: 3) { plan in
+            (plan.isolations, plan.oneWayCuts, plan.agentCrashes) = (1.5, 2, 3)
+            (plan.maximumCutDuration, plan.restartDelay) = (.seconds(7), .milliseconds(200))
+            (plan.requests, plan.lockRequests) = (2, 1)
+        }
+        settings.leaseChanges = 10
+        (settings.faultPhase, settings.convergencePhase) = (.seconds(60), .seconds(50))
         return settings
     }
 

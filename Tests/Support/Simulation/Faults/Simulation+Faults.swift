@@ -18,6 +18,7 @@ extension Simulation {
         }
         self.stepDistance()
         self.stepWrongClock()
+        self.drawLeaseChange()
         self.drawRequests()
         self.drawLockRequests()
         self.drawSubscriptions()
@@ -121,6 +122,28 @@ extension Simulation {
                 self.cutFromStore(host, for: duration)
             }
         }
+    }
+
+    private mutating func drawLeaseChange() {
+        guard self.occurs(self.settings.leaseChanges) else { return }
+        let duration = self.settings.lease.leaseDuration * (1 + self.random.below(3))
+        for host in self.hosts.indices { self.configureLeaseDuration(duration, on: host) }
+    }
+
+    /// Changes the lease duration in a host's configuration, and restarts its agent.
+    package mutating func configureLeaseDuration(_ duration: Duration, on host: Int) {
+        self.log(host, "host", "is configured with a lease of \(duration)")
+        self.leaseDurations[host] = duration
+        guard self.hosts[host].node != nil else { return }
+        self.killAgent(host)
+        self.restartAgent(host, after: .milliseconds(20))
+    }
+
+    /// Returns the cluster's lease duration and its quarantine, as a host knows them.
+    package func leaseAndQuarantine(on host: Int) -> [Duration] {
+        let now = self.hosts[host].clock.read(at: self.now)
+        let configuration = self.hosts[host].node?.status(at: now).configuration
+        return configuration.map { [$0.leaseDuration, $0.longestLeaseDuration] } ?? []
     }
 
     package mutating func restartAll(_ host: Int) {

@@ -11,7 +11,8 @@ extension Simulation {
         guard self.hosts[host].node == nil, self.applyPendingDiskFault(host) else { return }
         var settings = NodeSettings(
             host: self.names[host], incarnation: self.random.next(), labels: [],
-            address: "\(self.names[host]):7000", lease: self.settings.lease)
+            address: "\(self.names[host]):7000",
+            lease: self.leaseDurations[host].map(self.settings.lease.scaled) ?? self.settings.lease)
         settings.vmGeneration = self.vmGeneration(of: host)
         self.hosts[host].agentGeneration = self.hosts[host].generation
         if self.reachesStore(host) { settings.engine = self.settings.engine }

@@ -12,7 +12,9 @@ extension Simulation {
         let recorder = self.jobHistory.recorder
         self.statistics.histories += recorder.keys.count
         for (key, verdict) in recorder.failures(
-            by: JobDefinitionModel(collectsTombstones: self.settings.initialMemberCount != nil),
+            by: JobDefinitionModel(
+                collectsTombstones: self.settings.initialMemberCount != nil
+                    || self.settings.leaseChanges > 0),
             stepLimit: Self.jobSearchLimit)
         {
             switch verdict {
