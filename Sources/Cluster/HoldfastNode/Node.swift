@@ -265,7 +265,8 @@ package struct Node: Sendable {
             if !self.snapshots.withhold(write: number) { self.didWrite(through: number) }
         case .storeResponded(let id, let result): self.receive(result, forStoreCall: id)
         case .timerFired: break
-        case .diskStalled(let isStalled): self.session.isDiskStalled = isStalled
+        case .diskStalled(let isStalled):
+            self.session.diskStallStart = isStalled ? self.now.clocks : nil
         case .addressChanged(let address): self.advertise(address)
         case .guardReported(let report): self.receive(report)
         case .guardLost(let isDead): self.handleGuardLoss(isDead: isDead)

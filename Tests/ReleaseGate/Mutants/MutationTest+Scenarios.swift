@@ -102,6 +102,7 @@ extension MutationTest {
             Self.scenario(.s11DiskCommits, "a disk stalls for 40 s") { scenario in
                 let idle = scenario.others[0]
                 scenario.simulation.stallDisk(idle, for: .seconds(40))
+                scenario.simulation.run(for: .seconds(9))
                 scenario.requireSessionClose(of: idle)
             },
             Self.scenario(

@@ -79,7 +79,7 @@ package final class NodeDriver {
     private var slowCommit: (duration: Duration, ended: ClockReading, number: UInt64)?
     private var isDiskStalled = false
     private var isStallCheckScheduled = false
-    private let stallTimeout: Duration
+    private static let stallTimeout = Duration.seconds(1)
     private var isStopped = false
     private var isEndOfTurnScheduled = false
     /// The requests that have not been sent to the guard yet, in order.
@@ -100,7 +100,6 @@ package final class NodeDriver {
         self.vmClock = vmClock
         self.logs = logs
         self.notifications = notifications
-        self.stallTimeout = lease.heartbeatInterval
         self.lagMonitor = LeaseLoopStallMonitor(threshold: lease.leaseDuration.scaled(by: 0.05))
         self.logger = logger
         self.loop = loop
@@ -426,7 +425,7 @@ package final class NodeDriver {
         self.newestTicket = number
         if self.writingSince == nil {
             self.writingSince = now.clocks
-            if !self.isStallCheckScheduled { self.scheduleStallCheck(after: self.stallTimeout) }
+            if !self.isStallCheckScheduled { self.scheduleStallCheck(after: Self.stallTimeout) }
         }
         if self.pendingWrites == nil {
             self.pendingWrites = writes
@@ -454,8 +453,7 @@ package final class NodeDriver {
         self.step(.persisted(through: number))
     }
 
-    /// Schedules a check that suspends heartbeats while a commit takes longer than `stallTimeout`
-    /// (S11).
+    /// Schedules a check that tells the node if a commit takes longer than `stallTimeout` (S11).
     ///
     /// Only one check is scheduled at a time. Under load, most checks find a write in flight and
     /// repeat, so one check per write would accumulate.
@@ -467,14 +465,14 @@ package final class NodeDriver {
             driver.isStallCheckScheduled = false
             guard let since = driver.writingSince else { return }
             let waited = Clocks.read().holderElapsed(since: since)
-            if waited >= driver.stallTimeout, !driver.isDiskStalled {
+            if waited >= Self.stallTimeout, !driver.isDiskStalled {
                 driver.isDiskStalled = true
                 driver.logger.warning(
-                    "disk writes are stalled; heartbeats are suspended",
+                    "disk writes are stalled",
                     metadata: ["waited_seconds": "\(waited.inSeconds)"])
                 driver.step(.diskStalled(true))
             }
-            let limit = driver.stallTimeout
+            let limit = Self.stallTimeout
             driver.scheduleStallCheck(after: waited < limit ? limit - waited : limit)
         }
     }

@@ -23,7 +23,7 @@ package struct HostDiagnosis {
         }
     }
 
-    /// The most recent disk commit that was slow enough to suspend heartbeats (S11).
+    /// The most recent disk commit that was slow enough to count as a stall (S11).
     package struct SlowCommit: Hashable, Sendable {
         package var duration: Duration
         package var age: Duration
@@ -366,7 +366,7 @@ package struct HostDiagnosis {
     private var stalledDisk: Description? {
         guard self.status.isDiskStalled else { return nil }
         return (
-            "disk writes are stalled, so this host cannot renew its lease",
+            "disk writes are stalled, and this host gives up its jobs if a write takes 10 s",
             "check the disk of \(self.dataDirectory). The host resumes when a write completes."
         )
     }
@@ -377,7 +377,7 @@ package struct HostDiagnosis {
         else { return nil }
         return (
             "the disk is too slow: the last write took \(Self.text(commit.duration)), so changes "
-                + "may time out and jobs may be frozen",
+                + "may time out",
             "reduce the load on the disk of \(self.dataDirectory), or use a faster disk. The next "
                 + "fast write clears this problem."
         )

@@ -39,10 +39,8 @@ struct LocalSession: Sendable {
     private(set) var phase: SessionPhase
     private(set) var guardLink: ConnectedGuard?
     private var orphan: OrphanedSession?
-    /// Whether local disk writes have stalled.
-    ///
-    /// The session is not renewed while they have (S11).
-    var isDiskStalled = false
+    /// The time since which local disk writes are known to have stalled, if they have.
+    var diskStallStart: ClockReading?
     /// The sequence number of the latest heartbeat, across all sessions.
     ///
     /// The first number is random. A new guard restarts the agent numbers, and the voters may
@@ -150,14 +148,25 @@ struct LocalSession: Sendable {
         if case .releasing(let epoch, let nonce) = self.phase { return self.release(epoch, nonce) }
         guard case .reading = self.phase else { return [] }
         outbox.timers.cancel(.readSession)
-        // S11: no heartbeats are sent while the disk is stalled, so a new session would only
-        // expire.
+        // S11: a new session would only expire, unless the disk recovers.
         guard !self.isDiskStalled else {
             self.scheduleRead(&outbox)
             return []
         }
         return [.read]
     }
+
+    var isDiskStalled: Bool { self.diskStallStart != nil }
+
+    /// Returns whether a stall has lasted so long that the session is no longer renewed (S11).
+    ///
+    /// A busy disk takes seconds for a write, whatever the lease duration is.
+    private func hasDiskFailed(at now: ClockReading) -> Bool {
+        self.diskStallStart.map { now.holderElapsed(since: $0) >= Self.diskStallLimit } ?? false
+    }
+
+    /// With the second that detects a stall, a write may take ten seconds.
+    private static let diskStallLimit = Duration.seconds(9)
 
     private var retryDelay: Duration { self.settings.lease.heartbeatInterval.scaled(by: 0.25) }
 
@@ -290,7 +299,7 @@ struct LocalSession: Sendable {
         outbox.setTimer(.heartbeat, after: interval.scaled(by: 0.95) + jitter)
         // S11: the lease is renewed only while the guard responds and the local disk commits.
         // mutant s11DiskCommits: true
-        if !self.isDiskStalled,
+        if !self.hasDiskFailed(at: outbox.now.clocks),
             // mutant s11GuardIsResponsive: true
             !self.isGuardUnresponsive(at: outbox.now.clocks)
         {
@@ -322,7 +331,7 @@ struct LocalSession: Sendable {
 
     /// Returns whether this host is currently sending heartbeats or probes for its session.
     func isHeartbeating(at now: ClockReading) -> Bool {
-        self.id != nil && !self.isDiskStalled && !self.isGuardUnresponsive(at: now)
+        self.id != nil && !self.hasDiskFailed(at: now) && !self.isGuardUnresponsive(at: now)
     }
 
     /// Returns whether the guard has left a renewal unconfirmed for longer than one heartbeat

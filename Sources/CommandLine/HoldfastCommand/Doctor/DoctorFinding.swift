@@ -258,7 +258,7 @@ extension DoctorMeasurements {
         }
         if disk.worst >= Self.fsyncFailureThreshold {
             return DoctorFinding(
-                "disk", .failure, speed + ": jobs freeze if writes take seconds",
+                "disk", .failure, speed + ": changes time out if writes take seconds",
                 next: "move the data directory to a faster disk, or reduce the load on this disk")
         }
         return disk.median >= Self.fsyncWarningThreshold

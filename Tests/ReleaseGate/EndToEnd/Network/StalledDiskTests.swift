@@ -13,6 +13,9 @@ extension EndToEndTests.NetworkTests {
     struct StalledDiskTests {
         typealias Network = EndToEndTests.NetworkTests
 
+        /// How long a write may take before the host stops its heartbeats.
+        private static let limitSeconds = 10.0
+
         @Test(
             "The jobs of a host with a stalled disk fail over, and the host reports why (S11)",
             .timed,
@@ -30,7 +33,8 @@ extension EndToEndTests.NetworkTests {
                     "  more: {command: [sleep, '1000'], start: on-demand}\n",
                     at: cluster.hosts[1])
                 try MonotonicClock.wait(
-                    Network.recoveryLimitSeconds, until: "both jobs to run elsewhere"
+                    Self.limitSeconds + Network.recoveryLimitSeconds,
+                    until: "both jobs to run elsewhere"
                 ) {
                     try jobs.checkLogs()
                     return jobs.successors(of: before).count == 2
@@ -41,10 +45,10 @@ extension EndToEndTests.NetworkTests {
                     jobs.successors(of: before).map { $0.firstSeconds - start }.max() ?? .infinity
                 TimingReport.record("holder's disk stalls → jobs frozen", freezeTime)
                 TimingReport.record("holder's disk stalls → both jobs failed over", failoverTime)
-                // The stall is detected only at the next write, which can be one heartbeat later.
-                #expect(freezeTime < Network.leaseSeconds * 1.2)
+                #expect((0..<Network.leaseSeconds * 1.2).contains(freezeTime - Self.limitSeconds))
                 timing.expect(
-                    failoverTime, below: Network.leaseSeconds * 1.4 + Network.marginSeconds,
+                    failoverTime,
+                    below: Self.limitSeconds + Network.leaseSeconds * 1.4 + Network.marginSeconds,
                     "failover")
                 let status = try holder.api.send(.status)
                 try #require(status.summary.hasPrefix("disk writes are stalled; "))
@@ -60,6 +64,24 @@ extension EndToEndTests.NetworkTests {
                 TimingReport.record(
                     "holder's disk resumed → cluster healthy", MonotonicClock.now() - healed)
                 try jobs.waitUntilActive(within: Network.recoveryLimitSeconds)
+            }
+        }
+
+        @Test(
+            "No job pauses while every disk takes six seconds for a write (S11)", .timed,
+            .timeLimit(.minutes(3)))
+        func busyDisks() throws {
+            try Cluster.runFormed(Network.options(canStall: true)) { cluster in
+                var jobs = try RecordedJobs(cluster, ["web", "mail"], on: cluster.hosts[0])
+                let before = jobs.newest
+                for host in cluster.hosts { try host.disk?.stall() }
+                try cluster.expectCommand("holdfast kv put key value --timeout 1s || true")
+                MonotonicClock.sleep(5)
+                for host in cluster.hosts { host.disk?.resume() }
+                try jobs.waitUntilActive(within: Network.recoveryLimitSeconds)
+                try #require(jobs.newest.map(\.token) == before.map(\.token))
+                let pause = jobs.newest.map(\.longestGapSeconds).max() ?? .infinity
+                TimeLimit().expect(pause, below: Network.leaseSeconds / 2, "longest pause of a job")
             }
         }
 
@@ -105,10 +127,11 @@ extension EndToEndTests.NetworkTests {
                 }
                 try #require(failure?.exitStatus == .temporary)
                 try jobs.checkLogs()
-                let missing = try holder.api.send(.status).missing
-                try #require(missing.map(\.host) == ["h2", "h3"])
-                try #require(
-                    missing.allSatisfy { $0.text.contains("has not renewed its lease for") })
+                try MonotonicClock.wait(Network.recoveryLimitSeconds, until: "two missing hosts") {
+                    let missing = try holder.api.send(.status).missing
+                    return missing.map(\.host) == ["h2", "h3"]
+                        && missing.allSatisfy { $0.text.contains("has not renewed its lease for") }
+                }
                 let start = MonotonicClock.now()
                 for host in cluster.hosts[1...] { host.disk?.resume() }
                 try Network.waitUntilHealthy(cluster)

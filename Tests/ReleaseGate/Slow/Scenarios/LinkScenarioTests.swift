@@ -63,13 +63,27 @@ import Testing
         scenario.expectConvergence()
     }
 
+    @Test("With a lease of 2 s, no job is frozen while all disks take 8 s for each write")
+    func busyDisks() throws {
+        var settings = SimulationSettings.faultFree()
+        settings.lease = .defaults(leaseDuration: .seconds(2))
+        var scenario = Scenario(settings)
+        _ = try scenario.startJob()
+        for _ in 0..<3 {
+            for host in 0..<3 { scenario.simulation.stallDisk(host, for: .seconds(8)) }
+            scenario.simulation.run(for: .milliseconds(8010))
+        }
+        #expect(!scenario.simulation.observed.contains { $0.event.kind == .frozen })
+        scenario.expectConvergence()
+    }
+
     @Test("The key fails over when the holder's disk stalls for a minute")
     func holderStalls() throws {
         var scenario = Scenario()
         let holder = try scenario.startJob()
         scenario.simulation.stallDisk(holder, for: .seconds(60))
-        let moved = scenario.waitForFailover(from: holder, within: .seconds(9))
-        #expect(moved, "S11: the key moves within 1 s to detect the stall, plus T and a launch")
+        let moved = scenario.waitForFailover(from: holder, within: .seconds(18))
+        #expect(moved, "S11: the key moves after a stall of 10 s, plus T and a launch")
         let run = scenario.simulation.run(executing: scenario.key)
         scenario.simulation.run(for: .seconds(60))
         #expect(scenario.simulation.run(executing: scenario.key) == run)
@@ -81,8 +95,8 @@ import Testing
         var scenario = Scenario()
         _ = try scenario.startJob()
         for host in 0..<3 { scenario.simulation.stallDisk(host, for: .seconds(60)) }
-        scenario.simulation.run(for: .seconds(8))
-        for _ in 0..<5 {
+        scenario.simulation.run(for: .seconds(18))
+        for _ in 0..<4 {
             #expect(scenario.simulation.hosts(executing: scenario.key).isEmpty)
             scenario.simulation.run(for: .seconds(10))
         }
