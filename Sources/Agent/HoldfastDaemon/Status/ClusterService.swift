@@ -284,7 +284,8 @@ final class ClusterService {
             StatusDocument.Session(
                 epoch: epoch,
                 state: status.isFenced ? "frozen" : left == nil ? "expired" : "open",
-                leaseRemainingSeconds: left?.inSeconds)
+                leaseRemainingSeconds: left?.inSeconds,
+                leaseTermSeconds: status.lease.leaseDuration.inSeconds)
         case .ending: StatusDocument.Session(epoch: 0, state: "ending")
         }
     }

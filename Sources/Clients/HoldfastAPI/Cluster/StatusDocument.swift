@@ -94,17 +94,24 @@ public struct StatusDocument: Codable, Hashable, Sendable {
         public var state: String
         /// The number of seconds until the lease expires.
         public var leaseRemainingSeconds: Double?
+        /// The lease term in seconds, or `nil` if the host has no active session.
+        public var leaseTermSeconds: Double?
 
-        package init(epoch: UInt64, state: String, leaseRemainingSeconds: Double? = nil) {
+        package init(
+            epoch: UInt64, state: String, leaseRemainingSeconds: Double? = nil,
+            leaseTermSeconds: Double? = nil
+        ) {
             self.epoch = epoch
             self.state = state
             self.leaseRemainingSeconds = leaseRemainingSeconds
+            self.leaseTermSeconds = leaseTermSeconds
         }
 
         enum CodingKeys: String, CodingKey {
             case epoch
             case state
             case leaseRemainingSeconds = "lease_remaining_seconds"
+            case leaseTermSeconds = "lease_term_seconds"
         }
     }
 

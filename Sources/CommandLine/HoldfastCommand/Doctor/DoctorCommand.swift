@@ -11,7 +11,8 @@ struct DoctorCommand: ParsableCommand {
         discussion: """
             The command tests the kernel, the clocks, the disk and the host configuration, and \
             queries the agent if one is running. The agent tests the store, if the host configuration \
-            names it. The command also names the jobs that use a library which an update has replaced. \
+            names it. The command also names the jobs that use a library which an update has replaced, \
+            and recommends the shortest safe lease term. \
             It changes nothing. \
             Each check reports ok, warn or fail.
 
@@ -77,6 +78,12 @@ struct DoctorCommand: ParsableCommand {
                         hint: "run 'holdfast doctor' as an administrator")
                 ]
             } catch {}
+            if let hosts = try? self.connection.client().send(.listHosts).hosts {
+                probe.leaseTermSeconds = status.session.leaseTermSeconds
+                probe.roundTripSeconds =
+                    (hosts.compactMap(\.roundTripSeconds).max() ?? 0)
+                    + (status.engine?.latencySeconds ?? 0)
+            }
             probe.containment = status.containment
             probe.problems = status.problems
             probe.address = status.address

@@ -40,13 +40,36 @@ extension DoctorMeasurements {
     private static let minOpenFiles = 4096
 
     package var findings: [DoctorFinding] {
-        self.machineFindings + self.configurationFindings + self.libraryFindings
+        self.machineFindings + self.leaseFindings + self.configurationFindings
+            + self.libraryFindings
             + self.engine.map {
                 DoctorFinding(
                     "engine", .init(rawValue: $0.state) ?? .warning, $0.text, next: $0.hint)
             }
             + self.warnings.map { DoctorFinding("agent", .warning, $0) }
             + self.problems.map { DoctorFinding("agent", .failure, $0.text, next: $0.hint) }
+    }
+
+    /// Compares the lease term with the shortest one that this network and this disk allow.
+    ///
+    /// A change of the voters delays a renewal by three round trips and three synced writes. Those
+    /// and one heartbeat interval must fit before the soft deadline, which takes 7 of each. The
+    /// factor 10 leaves a margin. Below 2 s, an agent has too little time to restart.
+    private var leaseFindings: [DoctorFinding] {
+        guard let term = self.leaseTermSeconds, let disk else { return [] }
+        let shortest = max(2, (10 * (self.roundTripSeconds + disk.worst.inSeconds)).rounded(.up))
+        let advised = DurationFormat.format(.seconds(shortest))
+        let found =
+            "the term is \(DurationFormat.format(.seconds(term))); the shortest safe term is \(advised), "
+            + "for a round trip of \(Self.milliseconds(.seconds(self.roundTripSeconds))) and an "
+            + "fsync of \(Self.milliseconds(disk.worst))"
+        let next =
+            "set 'lease: {term: \(advised)}' on every host, and restart the agents one at a time"
+        return [
+            term < shortest
+                ? DoctorFinding("lease", .warning, found, next: next)
+                : DoctorFinding("lease", .ok, found)
+        ]
     }
 
     private var libraryFindings: [DoctorFinding] {

@@ -59,6 +59,10 @@ package struct DoctorMeasurements: Equatable, Sendable {
     package var hasJournal = false
     package var openFileLimit: UInt64 = 1_048_576
     package var disk: DiskLatency?
+    /// The lease term in effect, in seconds, or `nil` if the host has no lease.
+    package var leaseTermSeconds: Double?
+    /// The longest round trip to another host, plus that to the external store, in seconds.
+    package var roundTripSeconds = 0.0
     /// The containment mechanism that the agent reports, or `nil` if no agent responds.
     package var containment: String?
     package var warnings: [String] = []

@@ -27,6 +27,18 @@ struct DoctorTests {
         #expect(Self.healthyProbe.guarantee.contains("never execute at the same time. "))
     }
 
+    @Test(
+        "The shortest safe term follows the round trip and the slowest fsync",
+        arguments: [(0.001, 9, "2s"), (0.3, 9, "4s"), (0.001, 700, "8s")])
+    func shortestTerm(roundTrip: Double, fsync: Int, term: String) throws {
+        var probe = Self.healthyProbe
+        (probe.leaseTermSeconds, probe.roundTripSeconds) = (6, roundTrip)
+        probe.disk?.worst = .milliseconds(fsync)
+        let finding = try #require(probe.findings.first { $0.subject == "lease" })
+        #expect(finding.found.hasPrefix("the term is 6s; the shortest safe term is \(term),"))
+        #expect(finding.state == (term == "8s" ? .warning : .ok))
+    }
+
     /// Host deficiencies, each with the subject and the state of the finding that it must produce.
     private static let deficiencies:
         [(@Sendable (inout DoctorMeasurements) -> Void, String, DoctorFinding.State)] = [
