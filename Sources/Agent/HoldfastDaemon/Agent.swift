@@ -189,6 +189,7 @@ package final class Agent: Sendable {
                 sequences: sequences, portListeners: self.portListeners, logger: self.logger)
             notifications.open { api.node.receive($0) }
             api.space.start(directory: self.configuration.dataDirectory, store: hostInfo.store)
+            DeletedJobLogCleaner(APIServiceContext(node: node, hostInfo: hostInfo)).run()
             if let store = hostInfo.store { StoreMonitor(store, node).run() }
             if let peerWarning { self.waitForPeerAddress(warning: peerWarning, on: node) }
             let client = NIOLoopBound(node, eventLoop: apiLoop)
@@ -203,10 +204,6 @@ package final class Agent: Sendable {
         try loop.submit { state.value?.start() }.wait()
         if !self.source.hasNewGuardSocket { self.saveConfiguration(warning: client) }
         self.startMemoryTrimming()
-        logs.loop.scheduleRepeatedTask(initialDelay: .minutes(1), delay: .hours(1)) { _ in
-            logs.deleteOldLogs(
-                prefixes: ReservedKeyPrefixes.temporary, olderThan: .seconds(2 * 86_400))
-        }
         self.logger.notice(
             "serving",
             metadata: [

@@ -267,21 +267,33 @@ package final class LogCollector: Sendable {
         }
     }
 
-    /// Deletes the logs of generated single-use keys that have not been written for `age`.
-    package func deleteOldLogs(prefixes: [String], olderThan age: Duration) {
-        self.loop.execute {
-            let starts = prefixes.map { Self.fileName(of: $0).dropLast(".log".count) }
-            let open = Set(self.state.value.writers.values.map(\.files.path))
-            for name in LogFileSet.names(
-                in: try? .openFile(self.directory, .readOnly, .directory))
-            where name.hasSuffix(".log") && starts.contains(where: name.hasPrefix) {
-                let files = LogFileSet(directory: self.directory, name: name)
-                guard !open.contains(files.path),
-                    let changed = files.identity(0)?.modificationTime[0],
-                    .seconds(time(nil) - changed) >= age
-                else { continue }
-                files.remove()
-            }
+    /// The names of the log files that this agent or an earlier one has written.
+    ///
+    /// Only those have an index, so files of other programs in the same directory do not count.
+    var fileNames: [String] {
+        LogFileSet.indexedNames(in: self.directory).filter { $0.hasSuffix(".log") }
+    }
+
+    /// Deletes logs that belong to none of `jobs` and are not in use.
+    ///
+    /// Must be called on the log loop.
+    ///
+    /// - Parameters:
+    ///   - jobs: The keys of all jobs that exist.
+    ///   - count: The number of the newest such logs that are kept.
+    ///   - ages: Younger logs are always kept, and older ones never.
+    func deleteLogs(except jobs: [Key], keeping count: Int, ages: Range<Duration>) {
+        var kept = Set(jobs.map { Self.fileName(of: $0.text) })
+        kept.formUnion(self.state.value.writers.keys.map { Self.fileName(of: $0.text) })
+        let now = time(nil)
+        let orphans = self.fileNames.filter { !kept.contains($0) }.map { name in
+            let files = LogFileSet(directory: self.directory, name: name)
+            let written = (files.identity(0) ?? files.identity(1))?.modificationTime[0] ?? 0
+            return (files: files, age: Duration.seconds(now - written))
+        }
+        for (rank, log) in orphans.sorted(by: { $0.age < $1.age }).enumerated()
+        where log.age >= (rank < count ? ages.upperBound : ages.lowerBound) {
+            log.files.remove()
         }
     }
 

@@ -120,6 +120,13 @@ struct LogFileSet {
         rmdir(self.indexDirectory)
     }
 
+    /// Returns the names of the logs in a directory that have an index.
+    static func indexedNames(in directory: String) -> [String] {
+        Self.names(in: try? .openFile(directory, .readOnly, .directory))
+            .filter { $0.hasPrefix(".") && $0.hasSuffix(".marks") }
+            .map { String($0.dropFirst().dropLast(".marks".count)) }
+    }
+
     /// Returns the names in an open directory, and closes its descriptor.
     static func names(in descriptor: FileDescriptor?) -> [String] {
         guard let descriptor, let directory = fdopendir(descriptor.rawValue) else { return [] }

@@ -14,6 +14,37 @@ import Testing
 
 @Suite("Log collector")
 struct LogCollectorTests {
+    @Test("Only the logs of deleted jobs are removed, by age and by number")
+    func deletedJobs() throws {
+        let fixture = try LogFixture()
+        defer { try? fixture.shutDown() }
+        let pipe = try fixture.startRun()
+        try fixture.write("in use\n", to: pipe)
+        let ages = [
+            "a%2fb": 900, "foreign": 900, "job": 900, "new": 0, "newer": -5, "old": 900,
+            "third": 50,
+        ]
+        func delete(keeping count: Int) throws -> [String] {
+            let (collector, jobs) = (fixture.collector, [try Key("a/b")])
+            try fixture.loop.submit {
+                collector.deleteLogs(
+                    except: jobs, keeping: count, ages: .seconds(30) ..< .seconds(600))
+            }.wait()
+            return fixture.fileNames.filter { !$0.hasPrefix(".") }.map { String($0.dropLast(4)) }
+        }
+        for (name, age) in ages {
+            let path = "\(fixture.path)/\(name).log"
+            close(creat(path, 0o600))
+            if name != "foreign" { mkdir("\(fixture.path)/.\(name).log.marks", 0o700) }
+            let written = timeval(tv_sec: time(nil) - age, tv_usec: 0)
+            try #require(utimes(path, [written, written]) == 0)
+        }
+        #expect(try delete(keeping: 9) == ["a%2fb", "foreign", "job", "new", "newer", "third"])
+        #expect(try delete(keeping: 1) == ["a%2fb", "foreign", "job", "new", "newer"])
+        #expect(!fixture.fileNames.contains(".old.log.marks"))
+        withExtendedLifetime(pipe) {}
+    }
+
     @Test("Reading the current run returns all its output and none from the previous run")
     func currentRun() throws {
         let directory = try TemporaryTestDirectory.make("log-test")
