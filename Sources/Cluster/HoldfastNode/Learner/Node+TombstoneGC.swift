@@ -48,8 +48,7 @@ extension Node {
     ///
     /// If the agent exits first, some tombstones reappear after the restart, which is harmless.
     mutating func removeCollectedTombstones(_ registers: [RegisterID]) {
-        self.tombstoneGC.didCollect(
-            registers, interval: self.settings.tombstoneGCInterval, self.outbox)
+        self.tombstoneGC.didCollect(registers, self.outbox)
         guard !registers.isEmpty else { return }
         self.evictTombstones(registers)
         self.deleteTombstoneBatch()

@@ -19,8 +19,8 @@ struct TombstoneGC: Sendable {
     private var pendingDeletions: [RegisterID] = []
     /// The last cached tombstone that was compared with the rows of the current version.
     var tombstoneCursor: RegisterID?
-    /// The earliest monotonic time of the next collection.
-    private var nextCollectionNanoseconds: Int64?
+    /// The monotonic time of the last collection.
+    private var lastCollectionNanoseconds: Int64?
     /// Whether the last collection was large.
     ///
     /// The next one then collects the remaining tombstones regardless of the threshold.
@@ -33,18 +33,23 @@ struct TombstoneGC: Sendable {
 
     /// Returns whether enough tombstones have accumulated to justify a reconfiguration.
     func isDue(_ learner: Learner, _ settings: NodeSettings, _ outbox: Outbox) -> Bool {
-        learner.tombstones.count > (self.hasBacklog ? 0 : settings.tombstoneGCThreshold)
-            && learner.tombstones.count * 4 > learner.count
-            && self.nextCollectionNanoseconds.map(outbox.hasExpired) ?? true
+        let count = learner.tombstones.count
+        let interval =
+            self.hasBacklog || count >= Self.limit
+            ? Self.backlogInterval : settings.tombstoneGCInterval
+        return count > (self.hasBacklog ? 0 : settings.tombstoneGCThreshold)
+            && count * 4 > learner.count
+            && self.lastCollectionNanoseconds.map {
+                outbox.hasExpired($0 + interval.wholeNanoseconds)
+            } ?? true
     }
 
     /// Records that this voter has activated a new version without the given tombstones.
-    mutating func didCollect(_ registers: [RegisterID], interval: Duration, _ outbox: Outbox) {
+    mutating func didCollect(_ registers: [RegisterID], _ outbox: Outbox) {
         self.absent = []
         self.hasBacklog = registers.count >= Self.limit / 2
         guard !registers.isEmpty else { return }
-        self.nextCollectionNanoseconds = outbox.deadline(
-            after: self.hasBacklog ? Self.backlogInterval : interval)
+        self.lastCollectionNanoseconds = outbox.deadline(after: .zero)
         self.pendingDeletions += registers
     }
 

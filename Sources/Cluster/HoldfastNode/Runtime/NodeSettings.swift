@@ -39,7 +39,7 @@ package struct NodeSettings: Sendable {
     package var lockQuota = LockQuota()
     /// The number of tombstones above which a garbage collection is due (X1).
     ///
-    /// `tombstoneGCInterval` is the minimum time between collections.
+    /// `tombstoneGCInterval` is the minimum time between collections, unless there are thousands.
     package var tombstoneGCThreshold = 1000
     package var tombstoneGCInterval = Duration.seconds(3600)
     /// The voter replacement delay of a cluster that this host creates (M13).

@@ -323,9 +323,17 @@ struct MembershipTests {
         }
     }
 
-    @Test("X1: After a large tombstone collection, the next one collects any remainder", .gateOnly)
+    @Test("X1: Thousands of tombstones are collected at once, including any remainder", .gateOnly)
     func collectsRemainingTombstones() throws {
         var cluster = try self.bootstrap([self.a])
+        cluster.tombstoneGCInterval = .seconds(3600)
+        cluster.crashAgent(self.a)
+        cluster.start(self.a)
+        cluster.run(for: .seconds(10))
+        for _ in 0..<2 { self.expectCollection(&cluster) }
+    }
+
+    private func expectCollection(_ cluster: inout TestCluster) {
         for batch in 0..<42 {
             let entries = (0..<100).map { EntryID(key: key("x\(batch)-\($0)")) }
             let put = EntryPut(value: [1], condition: .any, at: cluster.currentTime.wall)

@@ -96,6 +96,7 @@ struct TestCluster {
     var stepLimit = 64
     /// The number of tombstones that a host keeps before it collects them (X1).
     var tombstoneThreshold = 1000
+    var tombstoneGCInterval = Duration.seconds(2)
     /// The virtual machine generation that starting agents see, or `nil` if clones cannot be
     /// detected.
     var vmGeneration: VMGeneration?
@@ -212,7 +213,7 @@ struct TestCluster {
         settings.stepLimit = self.stepLimit
         settings.lockQuota = self.lockQuota
         settings.tombstoneGCThreshold = self.tombstoneThreshold
-        settings.tombstoneGCInterval = .seconds(2)
+        settings.tombstoneGCInterval = self.tombstoneGCInterval
         state.node = Node(
             settings: settings, durable: state.disk,
             randomness: SeededRandom(seed: state.incarnation &* 31 &+ StableHash.of(host.text)),
