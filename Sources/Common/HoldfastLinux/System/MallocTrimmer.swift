@@ -5,8 +5,6 @@ import CHoldfastLinux
 /// The C library retains freed memory, except at the top of each heap. Without trimming, an agent
 /// that once had 100,000 jobs would stay at its peak size.
 package struct MallocTrimmer {
-    /// The resident size, in pages, up to which the process is not trimmed.
-    private static let minResidentPages = (40 << 20) / 4096
     /// The minimum amount of newly freed memory that justifies a trim.
     ///
     /// A trim takes a few milliseconds per 10,000 free chunks.
@@ -33,7 +31,6 @@ package struct MallocTrimmer {
     ///
     /// Call this periodically on a background thread.
     package mutating func trimIfNeeded() {
-        guard Self.residentPages > Self.minResidentPages else { return }
         // A trim locks each heap in turn, and the lease loop may be waiting for one of them.
         CurrentThread.enableRealtimePriority()
         defer { CurrentThread.disableRealtimePriority() }
