@@ -403,7 +403,9 @@ package final class APILoopNodeClient {
         }
         self.events.append(event, at: time)
         self.counters.events[event.kind.rawValue, default: 0] += 1
-        let level = Self.level(of: event.kind)
+        var level = Self.level(of: event.kind)
+        // Every host observes the runs of all others, and `holdfast events` shows them.
+        if level == .info, event.key != nil, event.host != self.host { level = .debug }
         guard level >= self.logger.logLevel else { return }
         var metadata: Logger.Metadata = ["kind": "\(event.kind.rawValue)"]
         if let key = event.key { metadata["key"] = "\(key)" }
