@@ -187,10 +187,11 @@ extension EndToEndTests {
                 #expect(
                     agentLog.contains(data) && agentLog.contains("free some space"),
                     "\(agentLog.suffix(600))")
-                MonotonicClock.sleep(cluster.leaseSeconds)
+                // The heartbeats stop when a write has taken 10 s (S11).
+                MonotonicClock.sleep(10 + cluster.leaseSeconds)
                 log.readNewLines()
                 let last = log.newest?.lastSeconds ?? 0
-                #expect(last > ended && last < ended + cluster.leaseSeconds)
+                #expect(last > ended && last < ended + 10 + cluster.leaseSeconds)
                 try #require(log.violations == [])
 
                 // An agent that starts on the full disk waits too.
