@@ -183,7 +183,7 @@ package struct ClusterConfiguration: Hashable, Sendable {
 
     /// Returns the successor of this configuration once every longer lease has ended, or else `nil` (M19).
     ///
-    /// - Parameter activeTime: How long ago the caller activated this configuration, at least.
+    /// `activeTime` is how long the caller has voted with the current lease duration.
     package func nextWithoutLongerLeases(activeFor activeTime: Duration) -> ClusterConfiguration? {
         guard self.longestLeaseDuration > self.leaseDuration,
             // mutant m19LongerLeasesHaveEnded: true
