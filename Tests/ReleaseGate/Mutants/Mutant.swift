@@ -232,11 +232,11 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     ///
     /// A continuing voter relies on its timers even if the set of voters changed.
     case m8ContinuingVotersWait
-    /// After activation, a voter waits for the current lease duration instead of the longest ever
-    /// configured.
+    /// After activation, a voter waits for the current lease duration instead of the longest
+    /// outstanding lease.
     case m8LongestLease
-    /// After a restart, a voter waits for the current lease duration instead of the longest ever
-    /// configured.
+    /// After a restart, a voter waits for the current lease duration instead of the longest
+    /// outstanding lease.
     case m8LongestAtStart
     /// A voter's wait before it expires sessions starts at the seal instead of at the activation.
     case m8WaitStartsAtActivation

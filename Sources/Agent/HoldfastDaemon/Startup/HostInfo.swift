@@ -14,7 +14,7 @@ package struct HostInfo: Sendable {
     package var users: String
     /// The configuration warnings that every `holdfast status` shows.
     package var warnings: [String]
-    /// The configured settings, whereas `NodeStatus` has those in effect.
+    /// The lease settings of the host configuration, which can differ from those in `NodeStatus`.
     package var lease: LeaseSettings
     /// The source of candidate peer addresses, if `discover` is configured.
     var discovery: PeerDiscovery?

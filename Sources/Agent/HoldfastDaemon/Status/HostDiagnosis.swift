@@ -261,7 +261,7 @@ package struct HostDiagnosis {
     }
 
     private var lostQuorum: Description? {
-        // A host with a stalled disk sends no heartbeats, so it cannot tell which voters respond.
+        // A long stall of the disk ends the heartbeats, which show which voters respond.
         guard let configuration = self.status.configuration, !self.status.quorum.renewsLeases,
             !self.isRemoved, !self.status.isDiskStalled, self.refusedKey == nil
         else { return nil }

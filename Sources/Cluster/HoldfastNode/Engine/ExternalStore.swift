@@ -241,7 +241,7 @@ struct ExternalStore: Sendable {
         guard self.ownership == nil || lease.leaseDuration < self.lease.leaseDuration else {
             return
         }
-        // The limit on renewals may lie a tenth of the longer interval ahead.
+        // The earliest time of the next renewal was computed with the longer interval.
         (self.lease, self.renewalNanoseconds) = (lease, .min / 2)
     }
 

@@ -154,7 +154,7 @@ struct Reconfiguration: Sendable {
     /// Resets the set of activated voters, because a newer configuration has taken effect.
     mutating func didSeal() { self.activatedVoters = [] }
 
-    /// Records that this voter is active, and returns for how long it has been with the same lease duration.
+    /// Records that this voter is active, and returns how long it has voted with this lease duration.
     mutating func recordActivity(in configuration: ClusterConfiguration, at now: ClockReading)
         -> Duration
     {

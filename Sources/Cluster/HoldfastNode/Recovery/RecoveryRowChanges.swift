@@ -97,7 +97,7 @@ extension RegisterRow {
 
 /// The settings with which a host creates a cluster from the rows of a backup (R4).
 package struct RestoreOptions: Equatable, Sendable {
-    /// The longest lease duration that the old cluster ever used.
+    /// The duration of the longest lease that the old cluster may have granted.
     package var longestLease: Duration
     /// The time at which the backup was taken.
     package var takenAt: WallTime
