@@ -222,6 +222,16 @@ package struct ClusterConfiguration: Hashable, Sendable {
         return next
     }
 
+    /// Returns whether this configuration directly follows `previous`, with its voters and lease duration (M9).
+    package func keepsLeases(of previous: ClusterConfiguration) -> Bool {
+        // mutant m9NoVersionIsSkipped: true
+        let isNext = self.version == previous.version &+ 1
+        // mutant m9SameLeaseDuration: true
+        let hasSameDuration = self.leaseDuration == previous.leaseDuration
+        return isNext && hasSameDuration && self.cluster == previous.cluster
+            && self.voters == previous.voters
+    }
+
     /// Whether this is the first configuration of a recovered or restored cluster.
     package var isRecovered: Bool { self.origin != nil && self.previousVoters.isEmpty }
 

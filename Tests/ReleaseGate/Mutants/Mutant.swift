@@ -159,8 +159,14 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case m4CloneIsRemembered
     /// A voter that knows a newer configuration keeps responding under its own version.
     case m4SealedIsSilent
-    /// A voter that knows a newer configuration still acknowledges heartbeats.
+    /// A voter that knows a configuration with other voters still acknowledges heartbeats.
     case m4SealedRenewsNothing
+    /// A voter acknowledges a heartbeat from a version with other voters.
+    case m9HeartbeatNeedsSameVoters
+    /// A sealed voter renews leases although it has missed a version, which may have had other voters.
+    case m9NoVersionIsSkipped
+    /// A sealed voter renews leases although their duration changes.
+    case m9SameLeaseDuration
     /// A sealed voter loses its seal when it restarts.
     case m4SealIsDurable
     /// Rows that a voter sent before it was sealed count as its complete state.

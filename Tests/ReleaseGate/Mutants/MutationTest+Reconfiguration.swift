@@ -38,6 +38,34 @@ extension MutationTest {
                 sealing.receive(.configuration(sealing.nextConfiguration([1])), from: 1)
                 return voting.acknowledgesHeartbeat() && !sealing.acknowledgesHeartbeat()
             },
+            Self.unit(
+                .m9NoVersionIsSkipped, "a voter that has missed a version renews no lease",
+                .noExecutionAfterClose
+            ) {
+                SingleNodeHarness.renewsWhileSealing { $0 }
+                    && !SingleNodeHarness.renewsWhileSealing {
+                        $0.next(leaseDuration: $0.leaseDuration)
+                    }
+            },
+            Self.unit(
+                .m9SameLeaseDuration, "a sealed voter renews no lease if the duration changes",
+                .noExecutionAfterClose
+            ) {
+                !SingleNodeHarness.renewsWhileSealing {
+                    var next = $0
+                    next.leaseDuration *= 2
+                    return next
+                }
+            },
+            Self.unit(
+                .m9HeartbeatNeedsSameVoters,
+                "a heartbeat of an unknown version is not acknowledged",
+                .noExecutionAfterClose
+            ) {
+                var host = SingleNodeHarness()
+                host.configuration = host.nextConfiguration([0, 1, 3])
+                return !host.acknowledgesHeartbeat()
+            },
             Self.unit(.m4SealIsDurable, "a seal survives a restart", .linearizable) {
                 var host = SingleNodeHarness()
                 let before = host.configuration
@@ -490,6 +518,16 @@ extension SingleNodeHarness {
             leaseDuration: .seconds(6))
         self.receive(.heartbeat(heartbeat), from: 2)
         return self.messages(to: 2).contains(.heartbeatAcknowledged(agentNumber: 1, sequence: 1))
+    }
+
+    /// Returns whether a voter renews a lease while it stores a changed successor with the same voters.
+    fileprivate static func renewsWhileSealing(
+        _ change: (ClusterConfiguration) -> ClusterConfiguration
+    ) -> Bool {
+        var host = SingleNodeHarness()
+        host.isDiskStalled = true
+        host.receive(.configuration(change(host.nextConfiguration([0, 1, 2]))), from: 1)
+        return host.acknowledgesHeartbeat()
     }
 
     /// Returns whether the node rejects a pre-vote to close the session of `h2` just before

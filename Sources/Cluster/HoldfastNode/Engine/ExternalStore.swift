@@ -27,6 +27,8 @@ struct ExternalStore: Sendable {
         let isCollecting: Bool
         let isMember: Bool
         let isDiskStalled: Bool
+        /// Whether the stall has lasted so long that this host no longer renews its lease (S11).
+        let hasDiskFailed: Bool
         let isShuttingDown: Bool
         /// Whether the voter's messages have stopped arriving.
         let isVoterSilent: Bool
@@ -566,7 +568,7 @@ struct ExternalStore: Sendable {
 }
 
 extension ExternalStore.Context {
-    var isWillingToVote: Bool { self.isMember && !self.isDiskStalled && !self.isShuttingDown }
+    var isWillingToVote: Bool { self.isMember && !self.hasDiskFailed && !self.isShuttingDown }
 }
 
 extension ExternalStore.PendingCall {

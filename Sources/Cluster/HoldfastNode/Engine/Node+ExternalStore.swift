@@ -18,6 +18,7 @@ extension Node {
             isCollecting: self.recovery.isCollecting,
             isMember: self.isMember(self.localVoter) && self.admissions.removedAt == nil,
             isDiskStalled: self.session.isDiskStalled,
+            hasDiskFailed: self.session.hasDiskFailed(at: self.outbox.now.clocks),
             isShuttingDown: self.session.guardLink?.isShuttingDown == true,
             isVoterSilent: self.isSilent(configuration.voters[0].host), members: self.members)
     }

@@ -45,6 +45,10 @@ struct Membership: Sendable {
     private var writing: (configuration: ClusterConfiguration, number: UInt64)?
     /// The configuration version that this host knew before the current one.
     private var previousVersion: UInt64 = 0
+    /// Whether the newest version is known to have the voters and the lease duration of its predecessor (M9).
+    private var keepsLeases = false
+    /// Whether this agent has voted in the predecessor, and `keepsLeases` holds.
+    private(set) var hasLeaseTimers = false
 
     init(settings: NodeSettings, restoring durable: DurableAcceptorState) {
         self.settings = settings
@@ -238,12 +242,23 @@ struct Membership: Sendable {
     var isSealing: Bool { self.configuration != nil && self.writing != nil }
 
     /// Makes a configuration take effect once write `number` is durable.
-    mutating func adopt(_ configuration: ClusterConfiguration, onceWritten number: UInt64) {
+    mutating func adopt(
+        _ configuration: ClusterConfiguration, onceWritten number: UInt64, wasVoting: Bool = false
+    ) {
         invariant(
             configuration.cluster != self.configuration?.cluster
                 || configuration.version > self.newestVersion,
             "M3: a host adopts only newer configurations of its cluster")
+        let previous = self.writing?.configuration ?? self.configuration
+        self.keepsLeases = previous.map(configuration.keepsLeases(of:)) ?? false
+        self.hasLeaseTimers = self.keepsLeases && wasVoting
         self.writing = (configuration, number)
+    }
+
+    /// Returns whether heartbeats of `version` and of the current version renew the same leases (M9).
+    func sharesLeases(with version: UInt64) -> Bool {
+        self.keepsLeases && version <= self.newestVersion
+            && min(version, self.configuration?.version ?? 0) >= self.newestVersion - 1
     }
 
     /// Applies the pending configuration if it is durable after write `number`, and returns whether

@@ -25,6 +25,13 @@ extension Node {
     /// Whether the local acceptor may respond to requests (D4, M4, M5, V4).
     var mayVote: Bool { self.rollbackDetector.mayVote && self.isActiveVoter }
 
+    /// Whether this host acknowledges heartbeats, which continues between versions with the same voters (M9).
+    var mayRenewLeases: Bool {
+        self.mayVote
+            || self.membership.hasLeaseTimers && self.rollbackDetector.mayVote
+                && self.externalStore.allowsVoting
+    }
+
     /// Whether the local acceptor has activated the newest configuration that this host knows.
     private var isActiveVoter: Bool {
         guard let configuration = self.configuration, self.externalStore.allowsVoting else {
@@ -41,7 +48,7 @@ extension Node {
     /// The host may not have activated it yet.
     package var isVoter: Bool { self.isListed(in: self.configuration?.voters ?? []) }
 
-    /// Whether a majority is known to vote under the newest configuration.
+    /// Whether a majority of the newest configuration's voters is known to have voted together.
     ///
     /// Until then, no host may discard its rows from the previous configuration (M11).
     var isMajorityActive: Bool {
@@ -91,7 +98,7 @@ extension Node {
         // R5: the backup coordinators may already use the next version, so their first page
         // requests would be ignored.
         self.snapshots.removeAll(onlyUnread: true, &self.outbox)
-        self.membership.adopt(next, onceWritten: number)
+        self.membership.adopt(next, onceWritten: number, wasVoting: self.mayVote)
         // mutant m4SealIsDurable: self.write(mark, number: number)
         self.write(mark + [.configuration(next.bytes)], number: number)
     }

@@ -45,20 +45,10 @@ extension Node {
             return self.handleConfiguration(remote, from: host)
         }
         // mutant m7OneVersion: true
-        guard envelope.version == configuration.version else {
-            // The host with the older configuration adopts the newer one. A configuration that is
-            // being persisted counts as known. Requesting it again for each message could loop
-            // forever.
-            let isKnown =
-                envelope.version > configuration.version
-                && envelope.version <= self.membership.newestVersion
-            guard !isKnown else { return }
-            // `activated` is itself a response to a configuration. If an old and a new data
-            // directory run under one name, responding to it would create an endless loop of
-            // messages.
-            if case .activated = envelope.messages[0] { return }
-            return self.outbox.send(.configuration(configuration), to: host)
-        }
+        guard
+            envelope.version == configuration.version
+                || self.receiveOtherVersion(envelope, from: host)
+        else { return }
         guard self.authorize(envelope, from: host) else { return }
         let voter = configuration.voter(host)
         self.peerLiveness.recordMessage(
@@ -109,6 +99,26 @@ extension Node {
             default: break
             }
             self.dispatch(message, from: host, watermark: watermark)
+        }
+    }
+
+    /// Responds to an envelope of another configuration version, and returns whether it is still handled (M3, M9).
+    private mutating func receiveOtherVersion(_ envelope: Envelope, from host: HostName) -> Bool {
+        guard let configuration = self.configuration else { return false }
+        // `activated` is itself a response to a configuration. If an old and a new data directory run under
+        // one name, responding to it would create an endless loop of messages.
+        if case .activated = envelope.messages[0] { return false }
+        // The host with the older configuration adopts the newer one. A configuration that is being
+        // persisted counts as known. Requesting it again for each message could loop forever.
+        if !(configuration.version...self.membership.newestVersion).contains(envelope.version) {
+            self.outbox.send(.configuration(configuration), to: host)
+        }
+        switch envelope.messages[0] {
+        case .heartbeat, .heartbeatAcknowledged:
+            // mutant m9HeartbeatNeedsSameVoters: true
+            let sharesLeases = self.membership.sharesLeases(with: envelope.version)
+            return sharesLeases && envelope.messages.count == 1
+        default: return false
         }
     }
 

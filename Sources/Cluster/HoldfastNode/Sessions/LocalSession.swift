@@ -161,7 +161,7 @@ struct LocalSession: Sendable {
     /// Returns whether a stall has lasted so long that the session is no longer renewed (S11).
     ///
     /// A busy disk takes seconds for a write, whatever the lease duration is.
-    private func hasDiskFailed(at now: ClockReading) -> Bool {
+    func hasDiskFailed(at now: ClockReading) -> Bool {
         self.diskStallStart.map { now.holderElapsed(since: $0) >= Self.diskStallLimit } ?? false
     }
 

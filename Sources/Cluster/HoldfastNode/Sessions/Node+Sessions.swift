@@ -170,7 +170,7 @@ extension Node {
         self.requestClockIfNeeded(of: host)
         // D4: a host that does not vote yet still starts the lease timer, but does not respond.
         // mutant m4SealedRenewsNothing: self.rollbackDetector.mayVote
-        guard self.mayVote else { return }
+        guard self.mayRenewLeases else { return }
         switch response {
         case .acknowledged:
             invariant(

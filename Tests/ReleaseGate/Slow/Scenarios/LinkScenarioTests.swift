@@ -1,5 +1,6 @@
 import HoldfastCore
 import HoldfastNode
+import HoldfastPaxos
 import HoldfastRecords
 import HoldfastSimulation
 import Testing
@@ -74,6 +75,27 @@ import Testing
             scenario.simulation.run(for: .milliseconds(8010))
         }
         #expect(!scenario.simulation.observed.contains { $0.event.kind == .frozen })
+        scenario.expectConvergence()
+    }
+
+    @Test(
+        "No job is frozen while disks take 8 s to store a version with the same voters",
+        arguments: [Engine.builtin, .etcd], [[0], [0, 1], [1, 2], [3, 4], [0, 1, 2, 3, 4]])
+    func busyDisksDuringCollection(engine: Engine, slowHosts: [Int]) throws {
+        var settings = SimulationSettings.faultFree(hostCount: 5)
+        settings.lease = .defaults(leaseDuration: .seconds(2))
+        (settings.tombstoneThreshold, settings.tombstoneGCInterval) = (20, .seconds(1))
+        var scenario = Scenario(settings.on(engine))
+        _ = try scenario.startJob()
+        let eventCount = scenario.simulation.observed.count
+        let stored = slowHosts.map { scenario.simulation.disk(of: $0).configuration }
+        scenario.simulation.triggerTombstoneGC(on: 0, thenWait: .zero)
+        for host in slowHosts { scenario.simulation.stallDisk(host, for: .seconds(8)) }
+        scenario.simulation.run(for: .seconds(7))
+        try #require(slowHosts.map { scenario.simulation.disk(of: $0).configuration } == stored)
+        scenario.simulation.run(for: .seconds(15))
+        let kinds = Set(scenario.simulation.observed.dropFirst(eventCount).map(\.event.kind))
+        #expect(kinds.isDisjoint(with: [.hostDown, .frozen]))
         scenario.expectConvergence()
     }
 
