@@ -51,7 +51,9 @@ final class MetricsService {
         }
         router.handle(.health) { $0.reply(text: "ok\n") }
         router.handle(.readiness) { request in
-            self.withSnapshot(for: request) { request.reply(readinessOf: $0.status) }
+            self.withSnapshot(for: request) {
+                request.reply(readinessOf: $0.status, refusal: self.node.cache.refusalOfJobs)
+            }
         }
         return router
     }

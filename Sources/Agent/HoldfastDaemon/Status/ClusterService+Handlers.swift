@@ -1,6 +1,8 @@
 import HoldfastAPI
+import HoldfastControllers
 import HoldfastCore
 import HoldfastPaxos
+import HoldfastRecords
 import HoldfastServer
 
 extension ClusterService {
@@ -10,7 +12,8 @@ extension ClusterService {
         router.handle(.readiness) { request in
             self.status { result in
                 switch result {
-                case .success(let status): request.reply(readinessOf: status)
+                case .success(let status):
+                    request.reply(readinessOf: status, refusal: self.node.cache.refusalOfJobs)
                 case .failure(let failure): request.fail(failure)
                 }
             }
@@ -83,11 +86,13 @@ extension ClusterService {
 
 extension APIRequest {
     /// Sends the status summary, with status 503 if this host cannot start jobs or list them.
-    func reply(readinessOf status: StatusDocument) where Response == String {
+    func reply(readinessOf status: StatusDocument, refusal: String? = nil)
+    where Response == String {
         // A host without a guard, or a paused machine, has no open session and cannot launch jobs.
         // During an outage of the store, a load balancer must keep using the jobs that still run.
         let hasLease = status.quorum.ok || status.engine?.isInToleratedOutage == true
         let isReady = hasLease && status.session.state == "open" && status.loading != true
+        if isReady, let refusal { return self.reply(text: "\(refusal)\n", status: 503) }
         self.reply(text: "\(status.summary)\n", status: isReady ? 200 : 503)
     }
 
@@ -96,5 +101,15 @@ extension APIRequest {
     /// Audit records that name tasks or values are visible only to privileged clients.
     fileprivate func maySee(_ event: EventDocument) -> Bool {
         event.kind != EventDocument.auditDataKind || self.access.maySeeSecrets(self.peer)
+    }
+}
+
+extension ClusterCache {
+    /// Why jobs are not placed on this host although its session is open, or `nil` if they are (C9).
+    var refusalOfJobs: String? {
+        let hosts = self.candidates(for: Placement(), among: self.candidates(at: NodeDriver.now()))
+        guard !hosts.contains(where: { $0.host == self.host }) else { return nil }
+        return "this host starts no jobs, because it is "
+            + (self.isWitness(self.host) ? "a witness" : "drained or removed")
     }
 }
