@@ -107,6 +107,7 @@ def script_phases():
         "budgets": [script("quiet", f"Tests/Scripts/check-budgets {programs}", weight=STAGES["quiet"])],
         "install": [
             script("quiet", f"Tests/Scripts/check-package {deb}", MACHINES),
+            script("quiet", f"Tests/Scripts/check-address {deb}", MACHINES),
             script("quiet", f"Tests/Scripts/compare-systemd {deb}", MACHINES),
             script("pool", f"Tests/Scripts/check-boot-order {deb}", MACHINES),
             script("pool", f"Tests/Scripts/check-rpm {PACKAGE}/*.rpm", MACHINES),

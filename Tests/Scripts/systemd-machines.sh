@@ -58,7 +58,7 @@ boot() { # NAME
         for group in "${hierarchies[@]}"; do
             echo "$BASHPID" > "$group/hf-$tag-$1/cgroup.procs"
         done
-        SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1 exec systemd-nspawn --register=no --keep-unit -q \
+        SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1 exec systemd-nspawn --register=no --keep-unit -q --capability=CAP_NET_ADMIN \
             --network-namespace-path="/run/netns/hf$tag$1" --machine="$1" --console=pipe --bind="$run/shared:/shared" \
             -D "$run/$1/root" -b systemd.show_status=no systemd.unit=multi-user.target \
             </dev/null >"$run/$1.console" 2>&1

@@ -358,6 +358,7 @@ package final class Agent: Sendable {
         }
         var settings = Self.settings(configuration, incarnation: incarnation)
         settings.address = self.addressPlan.map { "\($0.advertised)" } ?? ""
+        settings.labels = FloatingAddressController.labels(of: configuration) ?? settings.labels
         settings.defaultJobUser = configuration.user ?? self.userName
         settings.engine = store?.engine ?? .builtin
         settings.vmGeneration = Self.vmGeneration(of: vmClock)
@@ -516,6 +517,7 @@ package final class APILoopState {
             node: node, sequences: service.sequences, relay: service.control.relay,
             directory: JobSocketDirectory(beside: configuration.socket).path, logger: logger
         ).start(sequences)
+        FloatingAddressController(node: node, configuration)
         node.controllers.jobs = service.jobs
         let problems = HostProblemReporter(service.cluster)
         problems.start()

@@ -39,6 +39,8 @@ package struct HostConfiguration: Equatable, Sendable {
     /// The default user for jobs, or `nil` to use the agent's user.
     package var user: String?
     package var allow: JobRestrictions
+    /// The ranges from which jobs may have a floating address.
+    package var addressRanges: [IPPrefix] = []
     package var access: AccessControl
     /// Whether the audit trail includes value writes and sequence numbers.
     package var auditsValues = false

@@ -268,6 +268,7 @@ package struct Node: Sendable {
         case .diskStalled(let isStalled):
             self.session.diskStallStart = isStalled ? self.now.clocks : nil
         case .addressChanged(let address): self.advertise(address)
+        case .labelsChanged(let labels): self.publish(labels)
         case .guardReported(let report): self.receive(report)
         case .guardLost(let isDead): self.handleGuardLoss(isDead: isDead)
         case .deadGuardProcessesExited: self.releaseOrphanedSession()

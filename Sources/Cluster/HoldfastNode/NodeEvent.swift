@@ -26,6 +26,8 @@ package enum NodeEvent: Equatable, Sendable {
     case diskStalled(Bool)
     /// This host's advertised address has changed.
     case addressChanged(String)
+    /// This host's labels have changed.
+    case labelsChanged([Label])
     indirect case guardReported(GuardReport)
     /// The connection to the guard was closed.
     ///

@@ -155,6 +155,9 @@ package struct LeaseSettings: Hashable, Sendable {
         self.leaseDuration / .nanoseconds(1) * (1 - self.clockRateBound) / (1 + self.clockRateBound)
     }
 
+    /// The time from the start of a lease, on the leaseholder's clock, before which no voter expires it.
+    package var safeDuration: Duration { .nanoseconds(Int64(self.safeLeaseNanoseconds)) }
+
     /// The maximum fraction by which NTP may slow every clock except the raw one.
     ///
     /// The value is chrony's limit.

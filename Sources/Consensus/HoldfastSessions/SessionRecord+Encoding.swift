@@ -36,7 +36,8 @@ extension SessionRecord {
         guard try input.byte() == Self.format else { throw .unknown }
         let epoch: Epoch = try input.counter()
         let nonce = try input.identifier()
-        let labels = try input.list(limit: Limits.labelCount) { (r) throws(WireFormatError) in
+        // The agent adds its own labels to those of the host configuration.
+        let labels = try input.list(limit: Limits.labelCount * 2) { (r) throws(WireFormatError) in
             SessionLabel(
                 name: try r.text(limit: Limits.textBytes),
                 value: try r.text(limit: Limits.textBytes))

@@ -21,6 +21,7 @@ final class GuardLoop {
         case sentinel = 7
         case runner = 8
         case receiver = 9
+        case addresses = 10
         case launch = 32
         /// A helper process.
         ///
@@ -72,6 +73,7 @@ final class GuardLoop {
     /// The log pipes and connections that `closeRetiredDescriptors` has not closed yet.
     var retiredDescriptors: [OwnedDescriptor] = []
     var launchCount: UInt32 = 0
+    var floating = FloatingAddressState()
     /// The attachment requests that are waiting for a helper process.
     var preparations = PendingProcessAttachments()
     /// The processes whose identity a helper has recently verified.
@@ -162,7 +164,11 @@ final class GuardLoop {
         self.retrySentinel()
         self.verifyExits()
         while !self.shouldExit {
-            if self.isReexecDue { self.reexec() }
+            self.updateAddresses()
+            if self.isReexecDue, !self.hasAddressKeeper {
+                self.reexec()
+                self.updateAddresses()
+            }
             self.setTimer()
             self.poller.wait { event in self.handle(event) }
             self.strategy.invalidateScan()
@@ -189,6 +195,7 @@ final class GuardLoop {
         {
             receiver.killAndReap()
         }
+        self.stopAddressKeeper()
         self.awaitHelpers()
         self.stopSentinel()
         self.guardedProcesses.killAndWriteReceipt(within: .zero)
@@ -284,6 +291,7 @@ final class GuardLoop {
         case .cgroup: self.handleCgroupEvent(slot, generation)
         case .runner: self.handleRunnerEvent(slot, generation)
         case .sentinel: self.replaceSentinel()
+        case .addresses: self.handleAddressReport()
         case .launch: self.handleLaunchEvent(slot, generation)
         case .helper: self.finishPreparation(of: Int32(truncatingIfNeeded: slot))
         case .policy: self.handleWaitingRequests(limit: Self.packetsPerTurn)

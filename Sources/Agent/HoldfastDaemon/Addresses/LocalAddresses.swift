@@ -1,6 +1,7 @@
 import Glibc
 import HoldfastAddresses
 import HoldfastCore
+import HoldfastLinux
 
 /// Queries this machine's host name and IP addresses.
 enum LocalAddresses {
@@ -28,7 +29,14 @@ enum LocalAddresses {
     }
 
     /// The IP addresses of this machine that other machines may reach, IPv4 first.
-    static var all: [String] { Self.addresses(AF_INET) + Self.addresses(AF_INET6) }
+    ///
+    /// The floating addresses of jobs are left out, because they move to other hosts.
+    static var all: [String] {
+        let floating = ((try? InterfaceAddress.all()) ?? []).filter(\.isFloating).map(\.prefix.host)
+        return (Self.addresses(AF_INET) + Self.addresses(AF_INET6)).filter {
+            !floating.contains($0)
+        }
+    }
 
     /// Returns whether a host name resolves exclusively to loopback addresses.
     ///

@@ -65,6 +65,8 @@ package final class APILoopNodeClient {
 
     /// Called with the previous and the new record whenever a key changes.
     var onKeyChange: [(Key, KeyRecord, KeyRecord) -> Void] = []
+    /// Called with a launch whose floating address must be reserved.
+    var onAddressNeeded: ((PendingLaunch, IPPrefix) -> Void)?
     /// Called with a launch that needs a port to listen on.
     var onPortNeeded: ((PendingLaunch) -> Void)?
     /// Called with a launch that needs this host's number from a sequence.
@@ -90,6 +92,8 @@ package final class APILoopNodeClient {
     private var rejectedJoinCount = 0
     private var lastRequestID: UInt64 = 0
     private var responseHandlers: [RequestID: (NodeResponse) -> Void] = [:]
+    private var lastSubscriberID: UInt64 = 0
+    private var subscriptions: [Key: (subscribers: Set<UInt64>, cancel: () -> Void)] = [:]
     private var refreshHandlers: [UInt64: () -> Void] = [:]
 
     /// Creates a client for the node of this host.
@@ -151,6 +155,9 @@ package final class APILoopNodeClient {
         self.submit(.launch(launch, number))
     }
 
+    /// Continues a launch whose floating address is reserved.
+    func resume(withAddress launch: PendingLaunch) { self.submit(.addressReserved(launch)) }
+
     /// Continues a launch whose port has been assigned.
     func resume(with launch: PendingLaunch) { self.submit(.resumeLaunch(launch)) }
 
@@ -208,9 +215,21 @@ package final class APILoopNodeClient {
     /// Keeps one key up to date in the cache, even on a non-voter, until the returned function is
     /// called.
     func subscribe(to key: Key) -> () -> Void {
-        // Check each time, because this host can gain or lose its vote.
-        self.repeating(every: .milliseconds(500)) {
-            if !$0.isCacheComplete { $0.request(.read(key)) { _ in } }
+        // Thousands of clients may wait for one key, so they share a timer.
+        let id = self.lastSubscriberID + 1
+        self.lastSubscriberID = id
+        if self.subscriptions[key] == nil {
+            // Check each time, because this host can gain or lose its vote.
+            let cancel = self.repeating(every: .milliseconds(500)) {
+                if !$0.isCacheComplete { $0.request(.read(key)) { _ in } }
+            }
+            self.subscriptions[key] = ([], cancel)
+        }
+        self.subscriptions[key]?.subscribers.insert(id)
+        return {
+            self.subscriptions[key]?.subscribers.remove(id)
+            guard self.subscriptions[key]?.subscribers.isEmpty == true else { return }
+            self.subscriptions.removeValue(forKey: key)?.cancel()
         }
     }
 
@@ -339,6 +358,7 @@ package final class APILoopNodeClient {
         case .controlled(let request, let result): self.onControlResult?(request, result)
         case .watchProcess(let process): self.onWatchProcess?(process)
         case .readZone(let name): self.readZone(name)
+        case .addressNeeded(let launch, let address): self.onAddressNeeded?(launch, address)
         case .portNeeded(let launch): self.onPortNeeded?(launch)
         case .numberNeeded(let launch, let number): self.onNumberNeeded?(launch, number)
         }

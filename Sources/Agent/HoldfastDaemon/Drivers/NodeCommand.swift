@@ -26,6 +26,8 @@ package indirect enum NodeCommand: Sendable {
     case relay([UInt8], to: HostName, QueuedBytesLimit)
     /// Continues a launch with the host number that it was waiting for, or fails it.
     case launch(PendingLaunch, Result<UInt64, LaunchPreparationError>)
+    /// Continues a launch whose floating address is reserved.
+    case addressReserved(PendingLaunch)
     /// Continues a launch whose port has been assigned.
     case resumeLaunch(PendingLaunch)
     /// Sends the response to the unauthenticated request with this ID.
@@ -95,6 +97,8 @@ package indirect enum NodeNotification: Sendable {
     case readZone(String)
     /// A launch needs a TCP port for its process to listen on.
     case portNeeded(PendingLaunch)
+    /// A launch waits for the reservation of its floating address.
+    case addressNeeded(PendingLaunch, IPPrefix)
     /// A launch needs this host's number from a sequence.
     case numberNeeded(PendingLaunch, HostSequenceNumberSetting)
 }

@@ -271,6 +271,7 @@ package final class NodeDriver {
                 .launchPreparationFailed(
                     launch.name, reason: failure.reason, cause: failure.cause,
                     isTransient: failure.isTransient))
+        case .addressReserved(let launch): self.assignPorts(to: launch)
         case .resumeLaunch(let launch): self.resume(with: launch)
         case .reply(let number, let bytes):
             self.joinReplies.removeValue(forKey: number)?(bytes)
@@ -381,8 +382,8 @@ package final class NodeDriver {
             self.launchSpecBuilder.prefetchAccount(user: user, group: group, mayReuse: mayReuse)
         case .launch(let name, let epoch, let spec):
             let launch = PendingLaunch(name: name, epoch: epoch, spec: spec)
-            guard spec.port?.tcpPorts.isEmpty == false else { return self.resume(with: launch) }
-            self.notify(.portNeeded(launch))
+            guard let address = spec.placement.address else { return self.assignPorts(to: launch) }
+            self.notify(.addressNeeded(launch, address))
         case .respond(let id, let response): self.notify(.response(id, response))
         case .watchProcess(let process): self.notify(.watchProcess(process))
         case .membersChanged(let members): self.updateMembers(members)
@@ -540,6 +541,11 @@ package final class NodeDriver {
                 tick: record?.schedule?.run?.tick, pipe: pipe)
         default: break
         }
+    }
+
+    private func assignPorts(to launch: PendingLaunch) {
+        guard launch.spec.port?.tcpPorts.isEmpty == false else { return self.resume(with: launch) }
+        self.notify(.portNeeded(launch))
     }
 
     private func resume(with launch: PendingLaunch) {

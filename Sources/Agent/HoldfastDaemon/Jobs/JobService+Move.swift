@@ -97,7 +97,11 @@ extension JobService {
                 ("\(host) is down or unreachable", "check 'holdfast hosts'")
             } else {
                 (
-                    "\(host) does not have the labels in the job's 'hosts.require'",
+                    record.job?.spec.placement.address.flatMap {
+                        AddressOffer(available.first { $0.host == host }?.labels ?? []).refusal(
+                            of: $0)
+                    }.map { "on \(host), \($0)" }
+                        ?? "\(host) does not have the labels in the job's 'hosts.require'",
                     order.isEmpty
                         ? "check 'holdfast hosts'"
                         : "choose one of: \(order.prefix(10).map(\.text).joined(separator: ", "))"

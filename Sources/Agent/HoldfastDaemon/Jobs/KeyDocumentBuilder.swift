@@ -52,6 +52,7 @@ struct KeyDocumentBuilder {
         if case .launchFailed(let step, let number)? = record.lastOutcome?.termination {
             document.last?.message = Self.reason(step, number, of: record)
         }
+        document.address = record.job?.spec.placement.address?.description
         if let port = record.job?.spec.port {
             document.port = port.name
             let pairs = port.extraPorts.map { ($0.name, Int($0.listen)) }

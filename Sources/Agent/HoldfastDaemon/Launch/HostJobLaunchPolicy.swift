@@ -19,10 +19,12 @@ package struct HostJobLaunchPolicy: Sendable {
     let defaultUser: String?
     /// The path of the agent's socket, or `nil` if it is the one that clients use by default.
     let customSocket: String?
+    let addressRanges: [IPPrefix]
 
     package init(_ configuration: HostConfiguration, agentUserID: UInt32) {
         self.users = configuration.users
         self.allow = configuration.allow
+        self.addressRanges = configuration.addressRanges
         self.administratorGroup =
             configuration.access.group ?? HostConfiguration.AccessControl.defaultGroup
         self.allowsAgentUser = configuration.user == nil

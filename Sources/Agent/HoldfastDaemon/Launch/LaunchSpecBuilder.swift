@@ -180,6 +180,13 @@ package final class LaunchSpecBuilder {
                 order.attributes[attribute.number] = value
             }
             order.programRules = permission.programRules
+            order.address = spec.placement.address
+            if let address = order.address,
+                !policy.addressRanges.contains(where: { $0.contains(address) })
+            {
+                throw LaunchPreparationError(
+                    reason: "'allow.addresses' does not include \(address.host)")
+            }
             order.mustStayInForeground =
                 spec.schedule == nil && spec.task == nil && spec.plan.pidFile == nil
                 && !order.waitsForOrphans

@@ -36,17 +36,27 @@ struct PrerequisiteSurvey: Sendable {
     private var consumers: [Prerequisite: [Consumer: [Int]]] = [:]
     /// The eligible hosts for each distinct set of required labels.
     private var placements: [Set<HostName>] = []
+    /// The hosts that have a job's labels, but cannot have its floating address.
+    private var addressFindings: [MissingPrerequisite] = []
 
     /// Creates a survey without answers.
     ///
     /// It takes time linear in the number of jobs, so it must not run on an event loop.
     init(_ jobs: [(Key, JobSpec)], hosts: [PlacementOrder.Candidate]) {
-        var indices: [[Label]: Int] = [:]
+        var indices: [Placement: Int] = [:]
         var needs: [Set<Prerequisite>] = []
         for (number, (key, job)) in jobs.enumerated() {
-            let index = indices[job.placement.require] ?? needs.count
+            var placement = Placement(require: job.placement.require)
+            if let address = job.placement.address,
+                self.addressFindings.count < Self.maxProblemCount
+            {
+                let matching = hosts.filter { PlacementOrder.isEligible($0, placement) }
+                self.addressFindings += Self.findings(for: address, of: key, on: matching)
+            }
+            placement.address = job.placement.address
+            let index = indices[placement] ?? needs.count
             if index == needs.count {
-                indices[job.placement.require] = index
+                indices[placement] = index
                 needs.append([])
                 let eligible = hosts.filter { PlacementOrder.isEligible($0, job.placement) }
                 self.placements.append(Set(eligible.map(\.host)))
@@ -67,6 +77,30 @@ struct PrerequisiteSurvey: Sendable {
             for host in hosts { self.questions[host] = list }
         }
         self.uncheckedHosts = Set(self.questions.keys)
+    }
+
+    private static func findings(
+        for address: IPPrefix, of key: Key, on hosts: [PlacementOrder.Candidate]
+    )
+        -> [MissingPrerequisite]
+    {
+        Dictionary(grouping: hosts) { AddressOffer($0.labels).refusal(of: address) }.compactMap {
+            cause, hosts in
+            guard let cause else { return nil }
+            let names = hosts.map(\.host.text).sorted()
+            let list = Self.list(names, of: names.count, showing: 5)
+            return MissingPrerequisite(
+                jobs: [key.text], jobCount: 1, hosts: names, field: JobField.address.rawValue,
+                text: "job '\(key)' cannot run on \(list): \(cause)",
+                hint:
+                    "check the address, the network and the host configuration on \(list), or restrict "
+                    + "the job to other hosts with 'hosts.require'")
+        }.sorted { $0.text < $1.text }
+    }
+
+    private static func list(_ names: [String], of total: Int, showing limit: Int) -> String {
+        names.prefix(limit).joined(separator: ", ")
+            + (total > limit ? " and \(total - limit) more" : "")
     }
 
     /// Returns the findings, with the details that `redaction` permits, or all if it is `nil`.
@@ -108,20 +142,18 @@ struct PrerequisiteSurvey: Sendable {
                 finding, jobs: found.jobs.map { self.keys[$0].text }, count: found.count,
                 isRedacted: found.isRedacted)
         }
+        report.missing += self.addressFindings
         return report
     }
 
     private static func describe(
         _ finding: Finding, jobs: [String], count: Int, isRedacted: Bool
     ) -> MissingPrerequisite {
-        func list(_ names: [String], of total: Int, showing limit: Int) -> String {
-            names.prefix(limit).joined(separator: ", ")
-                + (total > limit ? " and \(total - limit) more" : "")
-        }
         let names = finding.hosts.map(\.text)
-        let hosts = list(names, of: names.count, showing: 5)
+        let hosts = Self.list(names, of: names.count, showing: 5)
         let subject =
-            (count == 1 ? "job " : "jobs ") + list(jobs.map { "'\($0)'" }, of: count, showing: 3)
+            (count == 1 ? "job " : "jobs ")
+            + Self.list(jobs.map { "'\($0)'" }, of: count, showing: 3)
         let optionalFields: [JobField] = [.onFailure, .onRecovery, .reload, .stop]
         let effect =
             optionalFields.contains(finding.field)

@@ -2,6 +2,7 @@ import HoldfastAPI
 import HoldfastControllers
 import HoldfastCore
 import HoldfastNode
+import HoldfastPaxos
 import HoldfastRecords
 import HoldfastSpec
 
@@ -20,7 +21,41 @@ extension APIServiceContext {
                     next: "choose another job name; nothing was changed", exit: .badData)
             }
         }
-        return self.portConflict(of: jobs) ?? self.sequenceKindConflict(in: jobs)
+        return self.portConflict(of: jobs) ?? self.addressConflict(of: jobs)
+            ?? self.sequenceKindConflict(in: jobs)
+    }
+
+    /// Returns an error if a job cannot have its floating address in this cluster.
+    ///
+    /// Two concurrent requests can both pass, and the reservation then lets only one job run (C31).
+    private func addressConflict(of jobs: [(Key, JobSpec)]) -> APIFailure? {
+        let wanted = jobs.compactMap { key, job in job.placement.address.map { (key, $0) } }
+        guard !wanted.isEmpty else { return nil }
+        let (cache, keys) = (self.node.cache, Set(jobs.map(\.0)))
+        var owners = Dictionary(
+            cache.addresses.filter { !keys.contains($0.key) }.map { ($1.bytes, $0) }
+        ) { $1 }
+        for (key, address) in wanted {
+            var (why, next) = ("", "choose another address")
+            if let term = cache.configuration?.leaseDuration, term < Limits.addressLeaseDuration {
+                why =
+                    "the cluster's lease.term is \(DurationFormat.format(term)), and the kernel cannot "
+                    + "remove an address that quickly"
+                next =
+                    "set 'lease.term' to at least \(DurationFormat.format(Limits.addressLeaseDuration)) on every host"
+            } else if let host = cache.member(at: address) {
+                why = "\(address.host) is the address of \(host)"
+            } else if let other = owners.updateValue(key, forKey: address.bytes) {
+                why = "job '\(other)' already uses \(address.host)"
+            } else {
+                continue
+            }
+            return APIFailure(
+                status: 409, summary: "cannot apply job '\(key)'", why: why,
+                next: next + "; nothing was changed",
+                exit: .badData)
+        }
+        return nil
     }
 
     /// Returns an error if a job's `number` setting disagrees with the kind of its sequence, or

@@ -56,7 +56,8 @@ struct PrintPolicyCommand {
         let allowed = LaunchPolicy(
             groups: Set(account.groups + [account.groupID]),
             allowsOtherGroups: policy.allowsOtherGroups(for: account),
-            programRules: policy.programRules(home: account.home), allowsRoot: policy.allowsRoot)
+            programRules: policy.programRules(home: account.home), allowsRoot: policy.allowsRoot,
+            addressRanges: policy.addressRanges)
         return try Array("allow \(userID)\n".utf8) + allowed.encoded()
     }
 

@@ -31,6 +31,7 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
     case port
     case socket
     case extraPorts = "extra_ports"
+    case address
     case hosts
     case start
     case schedule
@@ -78,6 +79,7 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
         case .port: .port
         case .socket: .socket
         case .extraPorts: .extraPorts
+        case .address: .address
         case .hosts: .hosts
         case .start: .choice(self, \.start, by: \.keyword)
         case .schedule: .schedule
@@ -127,7 +129,7 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
         "alert": .synonymFor("on_failure"), "left_overs": .synonymFor("leftovers"),
         "leftover": .synonymFor("leftovers"),
         "ports": .notApplicable("set 'port: 8080', and add others as 'extra_ports: {NAME: 9090}'"),
-        "listen": .synonymFor("port"),
+        "listen": .synonymFor("port"), "ip": .synonymFor("address"), "vip": .synonymFor("address"),
         "within": .synonymFor("port: {timeout: …}"), "proxy": .belongs(under: "port"),
         "mode": .belongs(under: "socket"),
         "autorestart": .synonymFor("restart"), "autostart": .synonymFor("start"),

@@ -1,11 +1,29 @@
 internal import HoldfastCore
 internal import HoldfastRecords
 
-/// The codec for `hosts`, such as `{require: {zone: eu}, spread: host}`.
+/// The codecs for `hosts`, such as `{require: {zone: eu}, spread: host}`, and for `address`.
 extension JobFieldCodec {
     static var hosts: Self {
         Self(
             read: Self.readHosts, write: { spec, _ in Self.yaml(of: spec.placement) },
+            expandsInstance: true)
+    }
+
+    static var address: Self {
+        Self(
+            read: { node, job, diagnostics in
+                guard let text = diagnostics.parseString(node, of: "address") else { return }
+                // Each instance of a template is checked by itself.
+                guard !text.value.contains("%i") else { return }
+                guard let address = IPPrefix(text.value), address.isHostAddress else {
+                    return diagnostics.report(
+                        text.position,
+                        "'address' must be the IP address of a host with the prefix length of its "
+                            + "subnet, such as 192.0.2.10/24, not \(quoted(text.value))")
+                }
+                job.spec.placement.address = address
+            },
+            write: { spec, _ in spec.placement.address.map { .string("\($0)") } },
             expandsInstance: true)
     }
 
@@ -19,7 +37,10 @@ extension JobFieldCodec {
             for label in labels { diagnostics.checkLabelValue(label) }
             return labels.map(\.value)
         }
-        job.spec.placement = Placement(require: labels("require"), prefer: labels("prefer"))
+        (job.spec.placement.require, job.spec.placement.prefer) = (
+            labels("require"), labels("prefer")
+        )
+        job.spec.placement.spread = .none
         if let node = hosts["spread"] {
             let choices = Placement.Spread.allCases.map { ("\($0)", $0) }
             job.spec.placement.spread =

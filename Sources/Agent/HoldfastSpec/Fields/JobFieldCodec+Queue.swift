@@ -12,7 +12,7 @@ extension JobFieldCodec {
     /// The job fields that are not allowed in a queue.
     static let disallowedInQueues: [JobField] = [
         .number, .port, .socket, .start, .schedule, .restart, .expect,
-        .reload, .pidFile, .dependsOn, .runtimeDirectory, .clusterAlerts, .extraPorts,
+        .reload, .pidFile, .dependsOn, .runtimeDirectory, .clusterAlerts, .extraPorts, .address,
     ]
 
     static var queue: Self {

@@ -23,7 +23,7 @@ struct HostConfigurationParser {
         "etcd": .belongs(under: "engine"), "postgresql": .belongs(under: "engine"),
         "discovery": .synonymFor("discover"),
         "root": .belongs(under: "allow"), "shell": .belongs(under: "allow"),
-        "directories": .belongs(under: "allow"),
+        "directories": .belongs(under: "allow"), "addresses": .belongs(under: "allow"),
         "others": .belongs(under: "access"), "group": .belongs(under: "access"),
         "metrics": .synonymFor("http"), "advertise_addr": .synonymFor("advertise"),
         "host": .synonymFor("name"), "address": .synonymFor("listen"),
@@ -105,7 +105,7 @@ struct HostConfigurationParser {
         let user = self.user(&diagnostics)
         let allowTable = YAMLFieldTable(
             self.table["allow"] ?? .mapping([]), of: "allow",
-            known: ["directories", "env", "root", "shell"], &diagnostics)
+            known: ["directories", "env", "root", "shell", "addresses"], &diagnostics)
         let allow = self.jobRestrictions(allowTable, &diagnostics)
         let access = diagnostics.parseAccess(self.table["access"] ?? .mapping([]))
         let lease = self.lease(&diagnostics)
@@ -135,6 +135,8 @@ struct HostConfigurationParser {
             discover: discover, users: users, allow: allow, access: access, lease: lease)
         configuration.hasDefaultName = self.table["name"] == nil
         configuration.advertise = advertise
+        configuration.addressRanges =
+            allowTable["addresses"].map { self.addressRanges($0, &diagnostics) } ?? []
         configuration.user = user
         configuration.api = api
         configuration.store = store
@@ -143,6 +145,27 @@ struct HostConfigurationParser {
         configuration.http = http?.value
         if let user, users == .agentUser { configuration.users = .only([user]) }
         return configuration
+    }
+
+    private func addressRanges(
+        _ node: YAMLNode, _ diagnostics: inout DiagnosticCollector
+    ) -> [IPPrefix] {
+        diagnostics.parseList(node, of: "addresses", atMost: Limits.addressRangeCount).compactMap {
+            guard let text = diagnostics.parseString($0, of: "addresses") else { return nil }
+            guard let range = IPPrefix(text.value) else {
+                diagnostics.report(
+                    text.position,
+                    "\(quoted(text.value)) is not an IP address or a range, such as 192.0.2.8/29")
+                return nil
+            }
+            if range != range.subnet {
+                diagnostics.report(
+                    text.position,
+                    "\(range) is ambiguous; write \(range.host) for one address, or \(range.subnet) for the range"
+                )
+            }
+            return range
+        }
     }
 
     private func advertise(_ diagnostics: inout DiagnosticCollector) -> PeerAddress? {
@@ -187,6 +210,10 @@ struct HostConfigurationParser {
             if label.value.name == "host" {
                 diagnostics.report(
                     label.position, "the label 'host' is reserved for the name of the host")
+            } else if AddressOffer.labelNames.contains(label.value.name) {
+                diagnostics.report(
+                    label.position,
+                    "the label \(quoted(label.value.name)) is reserved; set 'allow.addresses'")
             } else {
                 diagnostics.checkLabelValue(label)
             }

@@ -87,6 +87,13 @@ struct JobParser {
         if self.spec.port?.idleTimeout != nil, self.spec.start != .onDemand {
             diagnostics.report(position, "a job with 'idle_timeout' must have 'start: on-demand'")
         }
+        if let field = self.fieldPositions[.address], self.spec.schedule != nil {
+            diagnostics.report(field, "a scheduled job cannot have 'address'")
+        } else if let field = self.fieldPositions[.address], self.spec.placement.address == nil,
+            self.isValid
+        {
+            diagnostics.report(field, "only a template can have '%i' in its 'address'")
+        }
         if self.hasExtraPorts, self.spec.port == nil, self.isValid {
             diagnostics.report(
                 self.fieldPositions[.extraPorts] ?? position,

@@ -18,6 +18,7 @@ struct JobsFileParser {
     private(set) var jobs: [JobsFile.Definition] = []
     private(set) var warnings: [Diagnostic] = []
     private(set) var countedTemplates: [Key: String] = [:]
+    private var addresses: [[UInt8]: Key] = [:]
     private var seenWarnings: Set<Diagnostic> = []
     private var shellLint = ShellPitfallLint([])
     private var defaults: InheritedBlock?
@@ -222,6 +223,13 @@ struct JobsFileParser {
             diagnostics.report(block.position, reason)
         }
         self.checkPort(of: block.key, job, &diagnostics)
+        if let address = spec.placement.address,
+            let other = self.addresses.updateValue(block.key, forKey: address.bytes)
+        {
+            diagnostics.report(
+                job.fieldPositions[.address] ?? block.position,
+                "\(address.host) is already used by the job \(quoted(other.text))")
+        }
         self.checkSequence(of: block.key, job, &diagnostics)
         for (position, text) in self.shellLint.warnings(for: job) {
             let warning = diagnostics.makeDiagnostic(at: position, text)

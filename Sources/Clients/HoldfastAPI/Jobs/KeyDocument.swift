@@ -172,6 +172,8 @@ public struct KeyDocument: Codable, Sendable {
     public var port: String?
     /// The other TCP ports that every host proxies to the job, by name.
     public var extraPorts: [String: Int]?
+    /// The floating IP address in the job's definition, with its prefix length.
+    public var address: String?
     /// Whether the run has become ready.
     ///
     /// It is present if `pid` is the process of a job.
@@ -267,7 +269,7 @@ public struct KeyDocument: Codable, Sendable {
         case nextAttemptSeconds = "next_attempt_seconds"
         case nextTickSeconds = "next_tick_seconds"
         case timeZone = "timezone"
-        case port, ready, tasks, description
+        case port, address, ready, tasks, description
         case extraPorts = "extra_ports"
         case readyTimeoutSeconds = "ready_timeout_seconds"
         case statusText = "status_text"

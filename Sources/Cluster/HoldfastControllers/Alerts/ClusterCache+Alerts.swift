@@ -11,7 +11,10 @@ extension ClusterCache {
             $0.isOpen && $1?.isDrained(at: self.health.clusterTime) == true
         }
         .filter { PlacementOrder.isEligible($0, placement) }.map(\.host.text)
-        guard let first = drained.first else { return "no available host matches" }
+        guard let first = drained.first else {
+            return "no available host matches"
+                + (placement.address.map { " and can have \($0)" } ?? "")
+        }
         return drained.count == 1
             ? "the only matching host that is up, \(first), is drained"
             : "all matching hosts that are up are drained"
@@ -75,7 +78,7 @@ extension ClusterCache {
             guard self.hasWaitingTick(key, record, at: now) else { return nil }
             text = "a scheduled run is due, but \(self.noHostReason(job.spec.placement))"
         } else {
-            guard !job.spec.placement.require.isEmpty else { return nil }
+            guard !job.spec.placement.isUnrestricted else { return nil }
             text = self.noHostReason(job.spec.placement)
         }
         return KeyAlert(.waiting, token: record.token, host: nil, text)

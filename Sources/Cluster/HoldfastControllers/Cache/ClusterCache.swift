@@ -28,6 +28,8 @@ package struct ClusterCache: Sendable {
     package private(set) var numberedKeys: Set<Key> = []
     /// The published port of each job that has one.
     package private(set) var ports: [Key: PublishedPort] = [:]
+    /// The floating address of each job that has one.
+    package private(set) var addresses: [Key: IPPrefix] = [:]
     /// The keys that are declared as queues.
     package private(set) var queueKeys: Set<Key> = []
     /// The task index of each queue that has tasks, even if the queue is no longer declared.
@@ -74,6 +76,7 @@ package struct ClusterCache: Sendable {
             guard cached?.record.job != now.record.job else { return }
             let spec = now.record.job?.spec
             self.ports[key] = spec.flatMap { PublishedPort(of: $0) }
+            self.addresses[key] = spec?.placement.address
             if spec?.number == nil {
                 self.numberedKeys.remove(key)
             } else {
@@ -114,7 +117,7 @@ package struct ClusterCache: Sendable {
                 self.alerts.update(entry, nil)
             } else if let key = try? Key(register.key) {
                 if self.keys[key]?.record.isEmpty == true { self.keyTombstoneCount -= 1 }
-                (self.keys[key], self.ports[key]) = (nil, nil)
+                (self.keys[key], self.ports[key], self.addresses[key]) = (nil, nil, nil)
                 self.queueKeys.remove(key)
                 self.numberedKeys.remove(key)
                 self.collectedCount += 1

@@ -97,6 +97,9 @@ extension Node {
                 self.emitEvents(host, before, now.record)
             }
             self.didLearnSession(host, now.record)
+            if host == self.settings.host, let before, before.labels != now.record.labels {
+                self.startScan(of: .keys)
+            }
             // The host's heartbeats will have started to arrive after this delay.
             if self.outbox.timers.isSet(.reconcileVoters) {
                 self.outbox.setTimer(.reconcileVoters, within: .milliseconds(100))

@@ -255,7 +255,7 @@ struct LocalSession: Sendable {
     {
         GuardSession(
             epoch: epoch, nonce: nonce, owner: self.acceptor, fencingBudget: lease.hardDeadline,
-            wakeUpDelay: lease.guardWakeUpLatency)
+            wakeUpDelay: lease.guardWakeUpLatency, safeDuration: lease.safeDuration)
     }
 
     /// Starts the lease after the guard has adopted the newly opened session.

@@ -62,6 +62,13 @@ extension Node {
         self.publishSessionDetails()
     }
 
+    /// Publishes new labels of this host in its session record.
+    mutating func publish(_ labels: [Label]) {
+        self.settings.labels = labels
+        self.session.settings.labels = labels
+        self.publishSessionDetails()
+    }
+
     /// Updates the session record if this host's labels, address or release have changed.
     private mutating func publishSessionDetails() {
         guard let cached = self.learner.sessions[self.settings.host],

@@ -99,6 +99,7 @@ extension JobSpec {
         .init(
             46, .tag, default: Placement.Spread.none, get: { $0.placement.spread },
             set: { $0.placement.spread = $1 }),
+        .init(47, .prefix, get: { $0.placement.address }, set: { $0.placement.address = $1 }),
     ]
 }
 

@@ -70,6 +70,7 @@ package struct JobSpec: Hashable, Sendable {
     package var needsRunner: Bool {
         if case .command = self.reload { return true }
         return self.storedPlan != nil || self.port != nil || self.container != nil || self.isDaemon
+            || self.placement.address != nil
     }
 
     /// Whether the job is a service whose command may exit and leave a daemon running.
@@ -162,6 +163,11 @@ package struct Placement: Hashable, Sendable {
     package var require: [Label]
     package var prefer: [Label]
     package var spread: Spread
+    /// The job's floating address, which only some hosts can have (G30).
+    package var address: IPPrefix?
+
+    /// Whether every host is eligible.
+    package var isUnrestricted: Bool { self.require.isEmpty && self.address == nil }
 
     package init(require: [Label] = [], prefer: [Label] = [], spread: Spread = .none) {
         self.spread = spread

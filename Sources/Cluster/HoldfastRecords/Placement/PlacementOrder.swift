@@ -57,7 +57,7 @@ package enum PlacementOrder {
             lastOutcome?.termination == .lost
             || [.hostShutdown, .fenced].contains(lastOutcome?.cause)
         let lastOutcome = placement.spread != .none && isHostLost ? nil : lastOutcome
-        let isPlain = placement.require.isEmpty && placement.prefer.isEmpty
+        let isPlain = placement.isUnrestricted && placement.prefer.isEmpty
         let hashes = StableHash.Prefix(key.text)
         var ranks: [Rank] = []
         ranks.reserveCapacity(candidates.count)
@@ -126,9 +126,10 @@ package enum PlacementOrder {
         }
     }
 
-    /// Returns whether the candidate has all the labels that a job requires.
+    /// Returns whether the candidate has all the labels that a job requires, and can have its address.
     package static func isEligible(_ candidate: Candidate, _ placement: Placement) -> Bool {
         placement.require.allSatisfy { Self.hasLabel(candidate, $0) }
+            && placement.address.flatMap { AddressOffer(candidate.labels).refusal(of: $0) } == nil
     }
 
     /// Returns whether drained hosts take work, because the others that could do it are down (C9).

@@ -52,9 +52,12 @@ struct ApplyOptions: ParsableArguments {
         var (result, hints) = try self.rollOut(jobs, from: source, onFailure: action, client)
         if action == .revert { AutoRevert(options: self, client: client).run(&result, of: jobs) }
         let outcome = Result {
+            // If no host can have a job's address, no failed run explains why.
+            let warnsFirst = jobs.contains { $0.job.fields[JobField.address.rawValue] != nil }
+            if warnsFirst { client.warnOfMissingPrerequisites(of: jobs) }
             try Self.checkResult(result, of: jobs, hints)
             if !self.noWait {
-                client.warnOfMissingPrerequisites(of: jobs)
+                if !warnsFirst { client.warnOfMissingPrerequisites(of: jobs) }
                 Self.warnOfPortErrors(of: jobs, client)
             }
             try finish(&result)

@@ -294,6 +294,10 @@ final class Drill {
             step.timeToReadySeconds = Self.seconds(launchedAfter.duration(to: .now))
             step.downtimeSeconds = self.downSince.map { Self.seconds($0.duration(to: .now)) }
             self.downSince = nil
+            // A run does not start before its host has the address.
+            if step.message == nil {
+                step.message = document.address.map { "has the address \($0)" }
+            }
             return self.hold(&step, run: document.token ?? 0)
         }
         let state = latest.map { $0.reason ?? "it is \($0.stateText)" }

@@ -81,7 +81,11 @@ struct DrillPlan {
             guard host.isWitness != true, PlacementOrder.isEligible(candidate, placement) else {
                 continue
             }
-            if host.host == self.origin {
+            if isUp, host.host != self.origin, let address = self.spec.placement.address,
+                let refusal = AddressOffer(candidate.labels).refusal(of: address)
+            {
+                self.skippedHosts.append((host.host, "not eligible: \(refusal)"))
+            } else if host.host == self.origin {
                 self.canReturn = host.isDrained != true
             } else if !isUp || host.isDrained == true {
                 self.skippedHosts.append((host.host, isUp ? "drained" : host.state.rawValue))

@@ -144,6 +144,7 @@ struct PsCommand: ParsableCommand {
         if let delay = key.nextAttemptSeconds {
             notes.append("next attempt in \(Formatting.duration(delay))")
         }
+        if let address = key.address { notes.append("address \(address)") }
         if let ports = key.portsText { notes.append("port \(ports)") }
         notes += [key.statusText, key.description].compactMap(\.self)
         return notes.joined(separator: "; ")

@@ -753,4 +753,34 @@ const char *holdfast_error_text(int number);
  */
 int holdfast_set_parent_death_signal(int signal);
 
+/* An IP address of a network interface. */
+struct holdfast_address {
+    /* The first `size` bytes are the address: 4 for IPv4, and 16 for IPv6. */
+    uint8_t bytes[16];
+    uint8_t size;
+    uint8_t prefix_length;
+    bool is_tentative;
+    uint32_t interface;
+    uint32_t metric;
+};
+
+/*
+ * Stores up to `capacity` addresses of this network namespace, and returns how many exist.
+ *
+ * Fails with -EAGAIN if the list changed meanwhile. Like the next four functions, it can wait for
+ * the kernel's lock of the network configuration. See rtnetlink(7).
+ */
+int holdfast_list_addresses(struct holdfast_address *list, int capacity);
+/* Adds an address or renews it for `seconds`, or deletes it if that is 0. Needs CAP_NET_ADMIN. */
+int holdfast_set_address(const struct holdfast_address *address, uint32_t seconds);
+/* Returns 1 if a route of any table has the address as its gateway, and otherwise 0. */
+int holdfast_is_gateway(const struct holdfast_address *address);
+/* Returns 1 if an interface is up and has a carrier, and otherwise 0. See netdevice(7). */
+int holdfast_is_link_up(uint32_t interface);
+/*
+ * Sends an ARP announcement (RFC 5227) or an unsolicited neighbor advertisement (RFC 4861).
+ * Needs CAP_NET_RAW. Does nothing on an interface other than Ethernet.
+ */
+int holdfast_announce_address(const struct holdfast_address *address);
+
 #endif

@@ -27,12 +27,14 @@ package struct BucketName: Hashable, Comparable, Sendable, CustomStringConvertib
     package static let tasks = BucketName(unchecked: ".tasks")
     /// The internal bucket for the recent permits of each queue that has a rate limit (C27).
     package static let permits = BucketName(unchecked: ".permits")
+    /// The internal bucket for the run that has each floating address (C31).
+    package static let addresses = BucketName(unchecked: ".addresses")
 
     /// The internal buckets that contain key-value entries.
     fileprivate static let internalBuckets = [
         Self.sequences, Self.invitations, Self.jobRevisions, Self.alerts, Self.runs, Self.tasks,
         Self.silences, Self.hostProblems,
-        Self.permits,
+        Self.permits, Self.addresses,
     ]
 
     /// Whether the bucket is internal to Holdfast.

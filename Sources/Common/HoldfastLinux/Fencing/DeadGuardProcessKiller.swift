@@ -1,3 +1,4 @@
+import CCap
 import Glibc
 import HoldfastCore
 
@@ -53,7 +54,10 @@ package struct DeadGuardProcessKiller: Sendable {
             // Read the cgroup before the scan, because processes can leave it until it is empty.
             let isEmpty = self.isCgroupEmpty
             let hasNoHolders = self.killLockCgroups()
-            guard self.killTagged(in: table), isEmpty != false, hasNoHolders else { return false }
+            let hasNoTagged = self.killTagged(in: table)
+            guard self.removeAddresses(), hasNoTagged, isEmpty != false, hasNoHolders else {
+                return false
+            }
             LockCgroups(socketPath: self.socketPath).removeEmpty(of: self.tag)
             if isEmpty == true, Self.seesAllUsers(table) {
                 unlink(self.receiptPath)
@@ -92,11 +96,22 @@ package struct DeadGuardProcessKiller: Sendable {
                 }
             }
             let hasNoHolders = self.killLockCgroups(guardUser: guardUser)
-            guard self.killTagged(in: table), hasNoHolders else { return false }
+            guard self.killTagged(in: table), hasNoHolders, self.removeAddresses() else {
+                return false
+            }
             isProven = isEmpty == true && canScan && Self.seesAllUsers(table)
             return isProven || isEmpty == nil
         }
         return isProven
+    }
+
+    /// Removes the guard's floating addresses if this user may, and returns whether none remains (G30).
+    ///
+    /// The answer is final only after the tagged processes are gone, because one of them adds addresses.
+    private func removeAddresses() -> Bool {
+        guard let all = try? InterfaceAddress.all() else { return false }
+        let own = all.filter { $0.mark == InterfaceAddress.mark(of: self.tag) }
+        return own.isEmpty || Capabilities.with(CAP_NET_ADMIN) { own.count { !$0.remove() } == 0 }
     }
 
     /// Calls `isDone` at least once, and repeats until it returns `true` or `limit` has elapsed.

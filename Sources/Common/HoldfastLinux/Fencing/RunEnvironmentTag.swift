@@ -1,3 +1,5 @@
+import Glibc
+
 /// The inherited tag that identifies the processes of a guard's runs, even outside their cgroups.
 ///
 /// It is the environment entry `HOLDFAST_GUARD_RUN=<name>/<launch number>/<incarnation>`.
@@ -29,6 +31,15 @@ package struct RunEnvironmentTag: Hashable, Sendable {
     /// of the process title. Every user can read and copy it, so it reveals only half of the
     /// incarnation. The environment entry cannot be derived from it.
     package var rlimitValue: UInt64 { self.incarnation.map { 1 << 62 | $0 >> 32 } ?? 0 }
+
+    /// Gives the calling process the second form of the tag, unless its hard limit is lower.
+    package func markCurrentProcess() {
+        var limit = rlimit()
+        let resource = __rlimit_resource_t(__RLIMIT_LOCKS.rawValue)
+        guard getrlimit(resource, &limit) == 0 else { return }
+        limit.rlim_cur = rlim_t(self.rlimitValue)
+        setrlimit(resource, &limit)
+    }
 
     /// Returns the environment entry for the processes of one launch.
     package func environmentEntry(launch number: Int32) -> String {

@@ -74,6 +74,11 @@ package struct HelperProcess {
     /// Lets the helper run ahead of the guard, if real-time scheduling is permitted.
     package func prioritize() { holdfast_prioritize(self.processID) }
 
+    /// Lets the helper run ahead of jobs, but not of the guard, if that is permitted.
+    package func favor() {
+        setpriority(__priority_which_t(PRIO_PROCESS.rawValue), id_t(self.processID), -20)
+    }
+
     /// Kills the helper, which must not have been reaped, and waits at most 100 ms to reap it.
     package func killAndReap() { _ = holdfast_kill_and_reap(self.processID) }
 
@@ -84,6 +89,6 @@ package struct HelperProcess {
 
     /// Waits up to `milliseconds` for the helper to reply or exit.
     package func wait(milliseconds: Int32) {
-        _ = holdfast_poll_one(self.socket.fileDescriptor, milliseconds)
+        self.socket.waitForInput(milliseconds: milliseconds)
     }
 }

@@ -53,6 +53,18 @@ package struct Capabilities: Equatable, Sendable {
             throw SystemCallFailure(call: "capset", errorNumber: errno)
         }
     }
+
+    /// Runs `body` with only the given effective capability in the calling thread, if that is permitted.
+    static func with<Value>(_ capability: Int32, _ body: () -> Value) -> Value {
+        // The packaged agent is unprivileged, and may not call capset(2).
+        guard geteuid() == 0, let before = cap_get_proc() else { return body() }
+        try? Self.setEffective(only: [capability])
+        defer {
+            cap_set_proc(before)
+            cap_free(UnsafeMutableRawPointer(before))
+        }
+        return body()
+    }
 }
 
 extension String {

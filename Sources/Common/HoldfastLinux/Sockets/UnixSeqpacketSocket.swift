@@ -60,6 +60,11 @@ package final class UnixSeqpacketSocket: Sendable {
         }
     }
 
+    /// Waits until this socket has input or has ended, or until the time has passed.
+    package func waitForInput(milliseconds: Int32) {
+        _ = holdfast_poll_one(self.fileDescriptor, milliseconds)
+    }
+
     /// Waits until this socket or `other` has input or has ended, and returns whether this one has.
     package func waitForInput(orOn other: UnixSeqpacketSocket?) -> Bool {
         let ready = holdfast_poll_two(self.fileDescriptor, false, other?.fileDescriptor ?? -1)

@@ -50,7 +50,7 @@ extension GuardLoop {
         case .handle(let request): self.dispatch(request)
         case .refuse(let spec):
             GuardLog.write(
-                "refused to start a job: its user, groups or environment are not allowed",
+                "refused to start a job: its user, groups, environment or address are not allowed",
                 ["key": spec.name.key, "uid": "\(spec.userID)", "gid": "\(spec.groupID)"])
             self.perform(self.machine.refuse(spec, at: Clocks.read()))
         }

@@ -83,7 +83,7 @@ extension ByteReader {
         }
     }
 
-    private mutating func clockReading() throws(WireFormatError) -> ClockReading {
+    mutating func clockReading() throws(WireFormatError) -> ClockReading {
         let reading = ClockReading(
             boot: try self.integer(), monotonic: try self.integer(), raw: try self.integer())
         for clock in [
@@ -139,6 +139,7 @@ extension ByteReader {
         child.channel = try self.optional { reader throws(WireFormatError) in try reader.integer() }
         child.cpuMicroseconds = try self.integer()
         child.peakMemoryBytes = try self.integer()
+        child.address = try self.optional(ByteCodec.prefix.read)
         guard slot < Limits.runCount, LaunchSpec.validSignals.contains(child.stopSignal) else {
             throw .tooLarge
         }

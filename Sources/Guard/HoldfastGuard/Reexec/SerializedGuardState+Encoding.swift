@@ -12,7 +12,7 @@ extension SerializedGuardState {
     ///
     /// Increment it with every change to the layout, so that one release never misreads the state
     /// of another.
-    package static let version: UInt32 = 15
+    package static let version: UInt32 = 16
     /// The maximum size of the encoded state in bytes.
     ///
     /// It exceeds the size of the largest state machine, with 65,536 remembered keys and 16,384
@@ -39,11 +39,7 @@ extension SerializedGuardState {
             writer.write(reading.disruptionMarker)
             writer.write(reading.generation) { writer, generation in writer.write(generation) }
         }
-        writer.write(self.kernelDeadline) { writer, moment in
-            for clock in [
-                moment.bootNanoseconds, moment.monotonicNanoseconds, moment.rawNanoseconds,
-            ] { writer.write(clock) }
-        }
+        writer.write(self.kernelDeadline) { writer, moment in writer.write(moment) }
         writer.write(self.reexecTimer) { writer, timer in writer.write(timer.processID) }
         writer.write(self.sentinel) { writer, sentinel in
             writer.write(sentinel.socket)
@@ -169,14 +165,18 @@ extension ByteWriter {
         self.write(list: child.killSwitch) { writer, fd in writer.write(fd) }
         self.write(child.launch) { writer, launch in
             writer.write(launch.reportSocket)
-            let deadline = launch.deadline
-            for clock in [
-                deadline.bootNanoseconds, deadline.monotonicNanoseconds, deadline.rawNanoseconds,
-            ] { writer.write(clock) }
+            writer.write(launch.deadline)
         }
         self.write(child.wasSignaled)
         self.write(child.channel) { writer, fd in writer.write(fd) }
         self.write(child.cpuMicroseconds)
         self.write(child.peakMemoryBytes)
+        self.write(child.address, ByteCodec.prefix.write)
+    }
+
+    mutating func write(_ moment: ClockReading) {
+        for clock in [moment.bootNanoseconds, moment.monotonicNanoseconds, moment.rawNanoseconds] {
+            self.write(clock)
+        }
     }
 }

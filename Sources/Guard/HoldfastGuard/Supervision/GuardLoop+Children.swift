@@ -178,6 +178,7 @@ extension GuardLoop {
         }
         while self.children.count <= slot { self.children.append(nil) }
         self.children[slot] = child
+        self.floating.addresses[slot] = spec.address
         self.pipes[spec.name] = pipe
         if let fd = pipe.rawValue { self.sentinel?.retain(pipe: fd) }
         self.strategy.register(child)
@@ -297,6 +298,7 @@ extension GuardLoop {
         guard let child = self.child(slot) else { return }
         self.closeChannel(slot)
         self.children[slot] = nil
+        self.floating.addresses[slot] = nil
         self.unwatch(child)
         if child.attachment != nil {
             self.unregisterFromSentinel(child)
@@ -342,6 +344,8 @@ extension GuardLoop {
     /// whether the process tree is empty.
     private func reportExit(_ slot: Int, isEmpty: Bool) {
         guard let child = self.child(slot) else { return }
+        // G30: the run lasts until its address is gone.
+        let isEmpty = isEmpty && self.releaseAddress(of: slot)
         if isEmpty { self.reportUsage(of: child, slot) }
         if let status = child.unreportedExit {
             self.children[slot]?.unreportedExit = nil
@@ -368,7 +372,7 @@ extension GuardLoop {
 
     // MARK: - Escaped processes
 
-    private func scheduleExitVerification(_ slot: Int) {
+    func scheduleExitVerification(_ slot: Int) {
         guard self.child(slot)?.awaitsExitVerification == false else { return }
         self.children[slot]?.awaitsExitVerification = true
         self.unverifiedExits.append(slot)

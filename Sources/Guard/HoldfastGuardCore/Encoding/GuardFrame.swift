@@ -72,7 +72,8 @@ extension ByteReader {
     mutating func guardSession() throws -> GuardSession {
         GuardSession(
             epoch: try self.integer(), nonce: try self.identifier(), owner: try self.identifier(),
-            fencingBudget: try self.guardDuration(), wakeUpDelay: try self.guardDuration())
+            fencingBudget: try self.guardDuration(), wakeUpDelay: try self.guardDuration(),
+            safeDuration: try self.guardDuration())
     }
 
     mutating func guardDuration() throws -> Duration {
@@ -118,6 +119,7 @@ extension ByteWriter {
         self.write(session.owner)
         try self.guardDuration(session.fencingBudget)
         try self.guardDuration(session.wakeUpDelay)
+        try self.guardDuration(session.safeDuration)
     }
 
     mutating func guardDuration(_ duration: Duration) throws(GuardFrameError) {

@@ -1,4 +1,4 @@
-import HoldfastCore
+package import HoldfastCore
 
 /// The restrictions that the host configuration places on the launches of one user (G16).
 ///
@@ -12,14 +12,17 @@ package struct LaunchPolicy: Hashable, Sendable {
     package var programRules: ExecRestrictions
     /// Whether the host would let the job run as root.
     package var allowsRoot: Bool
+    /// The ranges from which a job may have a floating address (G30).
+    package var addressRanges: [IPPrefix]
 
     /// The maximum size of an encoded policy, in bytes.
     package static let byteLimit = Limits.guardFrameBytes
 
     package init(
         groups: Set<UInt32>, allowsOtherGroups: Bool, programRules: ExecRestrictions,
-        allowsRoot: Bool = false
+        allowsRoot: Bool = false, addressRanges: [IPPrefix] = []
     ) {
+        self.addressRanges = addressRanges
         self.allowsRoot = allowsRoot
         self.groups = groups
         self.allowsOtherGroups = allowsOtherGroups
@@ -29,11 +32,13 @@ package struct LaunchPolicy: Hashable, Sendable {
     /// Applies the policy to a launch for the policy's user.
     ///
     /// - Returns: The launch with the policy's `programRules`, and with `allowsRoot` only if both
-    ///   have it, or `nil` if its groups or its environment are not allowed.
+    ///   have it, or `nil` if its groups, its environment or its address are not allowed.
     package func apply(to spec: LaunchSpec) -> LaunchSpec? {
         let groups = spec.supplementaryGroups + [spec.groupID]
         guard self.allowsOtherGroups || groups.allSatisfy(self.groups.contains),
-            spec.environment.allSatisfy(self.programRules.permits)
+            spec.environment.allSatisfy(self.programRules.permits),
+            spec.address.map({ address in self.addressRanges.contains { $0.contains(address) } })
+                ?? true
         else { return nil }
         var restricted = spec
         restricted.programRules = self.programRules
@@ -53,6 +58,7 @@ package struct LaunchPolicy: Hashable, Sendable {
         writer.write(self.allowsOtherGroups)
         ByteCodec.programRules.write(&writer, self.programRules)
         writer.write(self.allowsRoot)
+        writer.write(list: self.addressRanges, ByteCodec.prefix.write)
         // The decoder defines which policies are valid.
         _ = try Self(decoding: writer.bytes)
         return writer.bytes
@@ -67,7 +73,9 @@ package struct LaunchPolicy: Hashable, Sendable {
             return Self(
                 groups: Set(try reader.groups()), allowsOtherGroups: try reader.bool(),
                 programRules: try ByteCodec.programRules.read(&reader),
-                allowsRoot: try reader.bool())
+                allowsRoot: try reader.bool(),
+                addressRanges: try reader.list(
+                    limit: Limits.addressRangeCount, ByteCodec.prefix.read))
         }
     }
 }

@@ -139,11 +139,14 @@ package struct GuardSession: Hashable, Sendable {
     ///
     /// The kernel timer expires half of it after the hard deadline (G4).
     package var wakeUpDelay: Duration
+    /// The time from the start of a lease, on this host's clock, before which no other host takes over (S6).
+    package var safeDuration: Duration
 
     package init(
         epoch: Epoch, nonce: Nonce, owner: AcceptorID, fencingBudget: Duration,
-        wakeUpDelay: Duration
+        wakeUpDelay: Duration, safeDuration: Duration = .zero
     ) {
+        self.safeDuration = safeDuration
         self.epoch = epoch
         self.nonce = nonce
         self.owner = owner
@@ -305,6 +308,8 @@ package struct LaunchSpec: Hashable, Sendable {
     ///
     /// That is how a program becomes a daemon, which the guard cannot supervise (G21).
     package var mustStayInForeground = false
+    /// The IP address that the host has while the run is alive (G30).
+    package var address: IPPrefix?
 
     package init(
         name: RunID, epoch: Epoch, executable: String, arguments: [String],

@@ -5,7 +5,7 @@ extension GuardStateMachine {
     /// The format version.
     ///
     /// Increment it with every change to the format. The decoder rejects all other versions.
-    private static let stateVersion: UInt8 = 9
+    private static let stateVersion: UInt8 = 10
 
     /// Encodes the complete state of the state machine.
     ///

@@ -3,6 +3,7 @@ import CHoldfastRun
 import Glibc
 import HoldfastCore
 import HoldfastGuardCore
+import HoldfastLinux
 import HoldfastRunCore
 
 /// A run whose limits, directories, environment and mounts are in place.
@@ -39,6 +40,7 @@ struct PreparedRun {
         if let tag = getenv("HOLDFAST_GUARD_RUN") {
             self.environment.runnerEntries.append("HOLDFAST_GUARD_RUN=" + String(cString: tag))
         }
+        if let address = spec.address { try Self.waitForGuard(toAdd: address) }
         self.startAlarm()
         defer { holdfast_run_set_alarm(0) }
         if plan.job.preStart.contains(where: { $0.runsAsRoot }) {
@@ -63,6 +65,21 @@ struct PreparedRun {
         }
         if plan.usesNotifications { self.notifySocket = try NotifySocket(spec, plan) }
         try Sandbox.enter(plan, self.identity)
+    }
+
+    /// Waits until hooks and the command can use the run's floating address (G30).
+    ///
+    /// It counts attempts instead of time, because the run may be frozen in between.
+    private static func waitForGuard(toAdd address: IPPrefix) throws(RunStepFailure) {
+        for attempt in 1...150 {
+            let present = (try? InterfaceAddress.all()) ?? []
+            if present.contains(where: { $0.prefix == address && $0.isFloating && !$0.isTentative })
+            {
+                return
+            }
+            usleep(UInt32(attempt * 1000))
+        }
+        throw RunStepFailure("the guard did not add the address \(address) in time")
     }
 
     /// Makes the kernel kill the runner if a file system blocks it for the ready timeout.

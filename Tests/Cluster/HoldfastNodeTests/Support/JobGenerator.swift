@@ -143,6 +143,9 @@ struct JobGenerator {
             spec.number = HostSequenceNumberSetting(
                 of: name, onRenumber: .run(words.map { ByteEqualString($0) }))
         }
+        if spec.schedule == nil, spec.queue == nil, self.oneIn(3) {
+            spec.placement.address = IPPrefix("192.0.2.10/24")
+        }
         if self.oneIn(2) { self.pad(&spec, excess: self.pick([0, 0, 0, 1])) }
         return spec
     }

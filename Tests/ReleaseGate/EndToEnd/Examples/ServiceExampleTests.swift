@@ -104,29 +104,5 @@ extension EndToEndTests {
                 try cluster.expectCommand(curl, at: cluster.failOver("web"), prints: "Hello")
             }
         }
-
-        @Test("The floating address is never on two hosts, even if its job is frozen or killed")
-        func floatingAddress() throws {
-            try Cluster.runOnMachines(setup: "") { cluster in
-                /// Waits until a host other than `previous` has the address.
-                func nextHolder(after previous: TestHost) throws -> TestHost {
-                    try MonotonicClock.wait(40, for: "the address to leave \(previous.name)") {
-                        // The previous host is read last, so that a handover is no overlap.
-                        let holders = (cluster.hosts.filter { $0 !== previous } + [previous])
-                            .filter { $0.machine?.hasAddress("192.0.2.10") == true }
-                        try #require(holders.count <= 1, "\(holders.map(\.name))")
-                        return holders.first { $0 !== previous }
-                    }
-                }
-                try cluster.applyExample("floating-ip")
-                let first = try cluster[cluster.waitUntilRunning("address").host ?? ""]
-                #expect(first.machine?.hasAddress("192.0.2.10") == true)
-                try cluster.network.isolate([first.name])
-                let second = try nextHolder(after: first)
-                try cluster.heal()
-                second.killGuard()
-                _ = try nextHolder(after: second)
-            }
-        }
     }
 }

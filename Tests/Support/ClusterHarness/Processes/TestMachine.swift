@@ -49,11 +49,6 @@ final class TestMachine {
             "--",
         ]
     }
-
-    /// Returns whether an interface of this machine has the IPv4 address.
-    func hasAddress(_ address: String) -> Bool {
-        TestFile.read("/proc/\(self.holder.processID)/net/fib_trie").contains("-- \(address)\n")
-    }
 }
 
 extension Cluster {

@@ -1,0 +1,84 @@
+import CHoldfastLinux
+import Glibc
+package import HoldfastCore
+
+/// An IP address on a network interface of this machine.
+///
+/// Every call can wait for a lock in the kernel that other users contend for (G12).
+package struct InterfaceAddress: Sendable {
+    package var prefix: IPPrefix
+    /// The index of the interface.
+    package let interface: UInt32
+    /// The address's metric, which names the guard that has added a floating address (G30).
+    package var mark: UInt32
+    /// Whether programs cannot use the address yet.
+    package let isTentative: Bool
+
+    private static let floatingMarkPrefix: UInt32 = 0x48
+
+    /// Whether a guard has added the address for a job.
+    package var isFloating: Bool { self.mark >> 24 == Self.floatingMarkPrefix }
+
+    /// Returns the mark of a guard's floating addresses.
+    package static func mark(of tag: RunEnvironmentTag) -> UInt32 {
+        Self.floatingMarkPrefix << 24 | UInt32(tag.rlimitValue & 0xFF_FFFF)
+    }
+
+    /// Returns all addresses of this network namespace.
+    ///
+    /// - Throws: `SystemCallFailure` if the kernel gives no consistent list.
+    package static func all() throws(SystemCallFailure) -> [InterfaceAddress] {
+        var capacity: Int32 = 64
+        for _ in 0..<16 {
+            var list = [holdfast_address](repeating: holdfast_address(), count: Int(capacity))
+            let count = holdfast_list_addresses(&list, capacity)
+            if count == -EAGAIN { continue }
+            guard try SystemCallFailure.check("netlink", count) > capacity else {
+                return list.prefix(Int(count)).compactMap(Self.init)
+            }
+            capacity = count * 2
+        }
+        throw SystemCallFailure(call: "netlink", errorNumber: EAGAIN)
+    }
+
+    private init?(_ raw: holdfast_address) {
+        let bytes = withUnsafeBytes(of: raw.bytes) { Array($0.prefix(Int(raw.size))) }
+        guard let prefix = IPPrefix(bytes: bytes, length: Int(raw.prefix_length)) else {
+            return nil
+        }
+        (self.prefix, self.interface, self.mark) = (prefix, raw.interface, raw.metric)
+        self.isTentative = raw.is_tentative
+    }
+
+    private func call(_ function: (UnsafePointer<holdfast_address>) -> Int32) -> Int32 {
+        var raw = holdfast_address()
+        withUnsafeMutableBytes(of: &raw.bytes) { $0.copyBytes(from: self.prefix.bytes) }
+        (raw.size, raw.prefix_length) = (UInt8(self.prefix.bytes.count), UInt8(self.prefix.length))
+        (raw.interface, raw.metric) = (self.interface, self.mark)
+        return function(&raw)
+    }
+
+    /// Whether the interface is up and has a carrier.
+    package var isLinkUp: Bool { holdfast_is_link_up(self.interface) == 1 }
+
+    /// Returns whether a route uses the address as its gateway.
+    package func isGateway() throws(SystemCallFailure) -> Bool {
+        try SystemCallFailure.check("netlink", self.call { holdfast_is_gateway($0) }) == 1
+    }
+
+    /// Adds or renews the address, which the kernel removes after the given number of seconds.
+    package func add(seconds: UInt32) throws(SystemCallFailure) {
+        try SystemCallFailure.check("netlink", self.call { holdfast_set_address($0, seconds) })
+    }
+
+    /// Removes the address, and returns whether it is gone.
+    @discardableResult
+    package func remove() -> Bool {
+        [0, -EADDRNOTAVAIL, -ENODEV].contains(self.call { holdfast_set_address($0, 0) })
+    }
+
+    /// Tells the neighbors that the address is now on this interface.
+    package func announce() throws(SystemCallFailure) {
+        try SystemCallFailure.check("sendto", self.call { holdfast_announce_address($0) })
+    }
+}
