@@ -96,7 +96,7 @@ struct GuardStateMachineEncodingTests {
         #expect(try GuardStateMachine(decoding: bytes).encoded() == bytes)
     }
 
-    @Test("A state of any other version is rejected", arguments: [UInt8(8), 10])
+    @Test("A state of any other version is rejected", arguments: [UInt8(9), 11])
     func otherVersionIsRejected(_ version: UInt8) throws {
         let bytes = try SimulatedGuard.leased().machine.encoded()
         #expect(throws: GuardFrameError.unknownVersion(version)) {
