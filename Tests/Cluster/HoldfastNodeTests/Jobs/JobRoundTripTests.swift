@@ -116,7 +116,7 @@ struct JobRoundTripTests {
     private func runOnce(_ jobs: Jobs, _ cluster: inout TestCluster, at host: HostName) throws {
         for (key, spec) in jobs {
             try self.change(key, .start, &cluster, at: host)
-            if spec.queue == nil, spec.placement.require.isEmpty, spec.dependencies.isEmpty {
+            if spec.queue == nil, spec.placement.isUnrestricted, spec.dependencies.isEmpty {
                 if spec.schedule != nil {
                     try self.change(key, .schedule(.runNow), &cluster, at: host)
                 }
