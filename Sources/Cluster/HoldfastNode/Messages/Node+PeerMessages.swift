@@ -45,10 +45,8 @@ extension Node {
             return self.handleConfiguration(remote, from: host)
         }
         // mutant m7OneVersion: true
-        guard
-            envelope.version == configuration.version
-                || self.receiveOtherVersion(envelope, from: host)
-        else { return }
+        let isCurrent = envelope.version == configuration.version
+        guard isCurrent || self.receiveOtherVersion(envelope, from: host) else { return }
         guard self.authorize(envelope, from: host) else { return }
         let voter = configuration.voter(host)
         self.peerLiveness.recordMessage(
