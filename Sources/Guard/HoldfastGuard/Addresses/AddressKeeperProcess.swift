@@ -78,7 +78,7 @@ struct AddressKeeperProcess {
                 ?? Clocks.read()
             self.applied = (order.version, since)
             var report = self.apply(order)
-            // An address that cannot be listed or removed has expired by then.
+            // After `longestRemainder`, the kernel has expired an address that could not be removed.
             if Clocks.read().voterElapsed(since: since) > AddressLease.longestRemainder {
                 report.isClean = true
             }
@@ -153,7 +153,7 @@ struct AddressKeeperProcess {
             now.advanced(by: .seconds(seconds) - .milliseconds(200)).hasReached(holding.expiry)
         {
             try Self.check { () throws(SystemCallFailure) in try address.add(seconds: seconds) }
-            // The call may have waited for so long that the lifetime exceeds the lease.
+            // If the call was delayed, the lifetime can end after the lease.
             guard lease.covers(seconds: seconds, from: Clocks.read()) else {
                 address.remove()
                 return nil

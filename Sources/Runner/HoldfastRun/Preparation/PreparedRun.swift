@@ -69,7 +69,8 @@ struct PreparedRun {
 
     /// Waits until hooks and the command can use the run's floating address (G30).
     ///
-    /// It counts attempts instead of time, because the run may be frozen in between.
+    /// It polls, because the guard sends no notice. The pauses grow from 1 ms and add up to 11 s. It counts
+    /// attempts instead of time, because the run may be frozen in between.
     private static func waitForGuard(toAdd address: IPPrefix) throws(RunStepFailure) {
         for attempt in 1...150 {
             let present = (try? InterfaceAddress.all()) ?? []
