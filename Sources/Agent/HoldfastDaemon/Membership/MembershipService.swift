@@ -160,12 +160,14 @@ final class MembershipService {
     ) {
         func remove(then body: @escaping () -> Void) {
             self.request(.remove(host), summary) { result in
-                if case .failure(let failure) = result,
-                    self.cache.hostRecords[host]?.isMember != false
-                {
-                    return completion(failure)
+                guard case .failure(let failure) = result else { return body() }
+                self.node.refresh {
+                    // The peers can reject this host before it learns that its removal is chosen.
+                    let isRemoved =
+                        self.cache.hostRecords[host]?.isMember == false
+                        || host == self.hostInfo.host && self.cache.health.isRemoved
+                    if isRemoved { body() } else { completion(failure) }
                 }
-                body()
             }
         }
         guard host != self.hostInfo.host else {
