@@ -142,6 +142,8 @@ package final class Agent: Sendable {
         // The threads that lease renewal depends on outrank jobs: this loop, the committer and the
         // guard channel.
         loop.execute { CurrentThread.enableRealtimePriority() }
+        // Under memory pressure, a heartbeat would otherwise wait for its code to be read from a busy disk.
+        CurrentProcess.lockCode()
         CurrentThread.enableRealtimePriority(isInherited: true)
         let committer = try GroupCommitter(
             store: store,

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <link.h>
 #include <poll.h>
 #include <sched.h>
 #include <signal.h>
@@ -58,6 +59,18 @@ void holdfast_write_error(const void *line, size_t size) {
 int holdfast_lock_memory(void) {
     return result_of(mlockall(MCL_CURRENT | MCL_FUTURE | MCL_ONFAULT));
 }
+
+static int lock_segments(struct dl_phdr_info *object, size_t size, void *context) {
+    (void)size, (void)context;
+    for (int index = 0; index < object->dlpi_phnum; index++) {
+        const ElfW(Phdr) *segment = &object->dlpi_phdr[index];
+        if (segment->p_type != PT_LOAD) continue;
+        mlock2((void *)(object->dlpi_addr + segment->p_vaddr), segment->p_memsz, MLOCK_ONFAULT);
+    }
+    return 0;
+}
+
+void holdfast_lock_code(void) { dl_iterate_phdr(lock_segments, NULL); }
 
 int holdfast_become_realtime(void) {
     struct sched_param parameters = {.sched_priority = 2};

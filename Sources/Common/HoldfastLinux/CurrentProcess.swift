@@ -74,6 +74,11 @@ package enum CurrentProcess {
         try SystemCallFailure.check("mlockall", holdfast_lock_memory())
     }
 
+    /// Keeps each page of the program and its libraries in memory once it is touched.
+    ///
+    /// Unlike `lockMemory`, it still lets the allocator return memory. It locks as much as `RLIMIT_MEMLOCK` permits.
+    package static func lockCode() { holdfast_lock_code() }
+
     /// Switches this process, but not its children, to real-time scheduling.
     ///
     /// This requires `CAP_SYS_NICE`.

@@ -389,6 +389,8 @@ int holdfast_evict_code_pages(void);
 void holdfast_write_error(const void *line, size_t size);
 /* Locks all current and future pages once they are touched. Fails with -EPERM or -ENOMEM. */
 int holdfast_lock_memory(void);
+/* Does the same for the program and its libraries only, as far as RLIMIT_MEMLOCK permits. */
+void holdfast_lock_code(void);
 /* Sets SCHED_FIFO, above holdfast_enable_realtime and not inherited. Fails with -EPERM. */
 int holdfast_become_realtime(void);
 /* Sets the lowest SCHED_RR priority for this thread and, if `inherited`, its new threads. */
