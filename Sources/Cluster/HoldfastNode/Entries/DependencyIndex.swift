@@ -11,6 +11,8 @@ struct DependencyIndex: Sendable {
     /// The jobs that name each key in `depends_on` (C17).
     private(set) var dependentsByKey: [Key: SortedKeySet<Key>] = [:]
     var services = ServiceCensus()
+    /// The jobs that have a floating address.
+    private(set) var addressJobs: Set<Key> = []
     /// The entries that have a binding, and are deleted when that binding ends (C5).
     private(set) var boundEntries = SortedKeySet<EntryID>()
     private(set) var entriesByHost: [HostName: SortedKeySet<EntryID>] = [:]
@@ -24,6 +26,8 @@ struct DependencyIndex: Sendable {
             to: Set(after.job?.spec.dependencies ?? []), in: &self.dependentsByKey)
         if let before { self.services.add(key, before, -1) }
         self.services.add(key, after, 1)
+        if before?.job?.spec.placement.address != nil { self.addressJobs.remove(key) }
+        if after.job?.spec.placement.address != nil { self.addressJobs.insert(key) }
     }
 
     mutating func remove(_ key: Key, _ record: KeyRecord?) {

@@ -31,7 +31,10 @@ extension Node {
         -> ClusterConfiguration?
     {
         let wanted = self.settings.configuredLease.leaseDuration
-        if wanted != configuration.leaseDuration,
+        let keepsAddresses =
+            wanted >= min(Limits.addressLeaseDuration, configuration.leaseDuration)
+            || self.isCacheComplete && self.learner.dependencies.addressJobs.isEmpty
+        if wanted != configuration.leaseDuration, keepsAddresses,
             self.configuredLeaseDurations.allSatisfy({ $0.duration == wanted })
         {
             return configuration.next(leaseDuration: wanted)
@@ -67,10 +70,17 @@ extension Node {
         }
         let ready = members.filter { $0.duration == wanted }.map(\.host.text)
         let others = members.filter { $0.duration != wanted }.map(\.host.text)
+        let state =
+            "lease.term is \(DurationFormat.format(wanted)) on \(ready.joined(separator: ", ")), "
+            + "but the cluster keeps \(DurationFormat.format(current))"
+        if wanted < Limits.addressLeaseDuration,
+            let job = self.learner.dependencies.addressJobs.min()
+        {
+            return "\(state), because the address of job '\(job)' needs at least "
+                + DurationFormat.format(Limits.addressLeaseDuration)
+        }
         guard !others.isEmpty else { return nil }
         return
-            "lease.term is \(DurationFormat.format(wanted)) on \(ready.joined(separator: ", ")), "
-            + "but the cluster keeps \(DurationFormat.format(current)) until every host runs with "
-            + "the same term; it waits for \(others.joined(separator: ", "))"
+            "\(state) until every host runs with the same term; it waits for \(others.joined(separator: ", "))"
     }
 }
