@@ -174,48 +174,83 @@ int holdfast_is_link_up(uint32_t interface) {
     return result < 0 ? result : (answer.ifr_flags & IFF_RUNNING) != 0;
 }
 
-static int send_arp(const struct holdfast_address *address, const char *hardware) {
+int holdfast_open_neighbor_socket(uint8_t size) {
+    int flags = SOCK_CLOEXEC | SOCK_NONBLOCK;
+    int fd = size == 4 ? socket(AF_PACKET, SOCK_DGRAM | flags, htons(ETH_P_ARP))
+                       : socket(AF_INET6, SOCK_RAW | flags, IPPROTO_ICMPV6);
+    if (fd < 0) return -errno;
+    if (size == 4) return fd;
+    /* Neighbors ignore a packet with any other hop limit. */
+    int hops = 255;
+    setsockopt(fd, IPPROTO_IPV6, IPV6_MULTICAST_HOPS, &hops, sizeof hops);
+    struct icmp6_filter filter;
+    ICMP6_FILTER_SETBLOCKALL(&filter);
+    ICMP6_FILTER_SETPASS(ND_NEIGHBOR_ADVERT, &filter);
+    setsockopt(fd, IPPROTO_ICMPV6, ICMP6_FILTER, &filter, sizeof filter);
+    return fd;
+}
+
+static ssize_t send_arp(int fd, const struct holdfast_address *address, const char *hardware,
+                        bool is_probe) {
     struct ether_arp packet = {
         .ea_hdr = {htons(ARPHRD_ETHER), htons(ETH_P_IP), ETH_ALEN, 4, htons(ARPOP_REQUEST)}};
     memcpy(packet.arp_sha, hardware, ETH_ALEN);
-    memcpy(packet.arp_spa, address->bytes, 4);
+    if (!is_probe) memcpy(packet.arp_spa, address->bytes, 4);
     memcpy(packet.arp_tpa, address->bytes, 4);
     struct sockaddr_ll everyone = {.sll_family = AF_PACKET,
                                    .sll_protocol = htons(ETH_P_ARP),
                                    .sll_ifindex = (int)address->interface,
                                    .sll_halen = ETH_ALEN};
     memset(everyone.sll_addr, 0xFF, ETH_ALEN);
-    int fd = socket(AF_PACKET, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    if (fd < 0) return -errno;
-    return finish(
-        fd, sendto(fd, &packet, sizeof packet, 0, (struct sockaddr *)&everyone, sizeof everyone));
+    return sendto(fd, &packet, sizeof packet, 0, (struct sockaddr *)&everyone, sizeof everyone);
 }
 
-static int send_advertisement(const struct holdfast_address *address, const char *hardware) {
+static ssize_t send_discovery(int fd, const struct holdfast_address *address, const char *hardware,
+                              bool is_probe) {
+    /* A solicitation has the same layout as an advertisement. */
     struct {
         struct nd_neighbor_advert header;
         struct nd_opt_hdr option;
         uint8_t hardware[ETH_ALEN];
-    } packet = {.header.nd_na_hdr.icmp6_type = ND_NEIGHBOR_ADVERT,
-                .option = {ND_OPT_TARGET_LINKADDR, 1}};
-    packet.header.nd_na_flags_reserved = ND_NA_FLAG_OVERRIDE;
+    } packet = {.header.nd_na_hdr.icmp6_type = is_probe ? ND_NEIGHBOR_SOLICIT : ND_NEIGHBOR_ADVERT,
+                .option = {is_probe ? ND_OPT_SOURCE_LINKADDR : ND_OPT_TARGET_LINKADDR, 1}};
+    packet.header.nd_na_flags_reserved = is_probe ? 0 : ND_NA_FLAG_OVERRIDE;
     memcpy(&packet.header.nd_na_target, address->bytes, 16);
     memcpy(packet.hardware, hardware, ETH_ALEN);
-    struct sockaddr_in6 everyone = {.sin6_family = AF_INET6,
-                                    .sin6_addr.s6_addr = {0xFF, 0x02, [15] = 1},
-                                    .sin6_scope_id = address->interface};
-    int fd = socket(AF_INET6, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, IPPROTO_ICMPV6);
-    if (fd < 0) return -errno;
-    /* Neighbors ignore a packet with any other hop limit. */
-    int hops = 255;
-    setsockopt(fd, IPPROTO_IPV6, IPV6_MULTICAST_HOPS, &hops, sizeof hops);
-    return finish(
-        fd, sendto(fd, &packet, sizeof packet, 0, (struct sockaddr *)&everyone, sizeof everyone));
+    struct sockaddr_in6 group = {.sin6_family = AF_INET6,
+                                 .sin6_addr.s6_addr = {0xFF, 0x02, [15] = 1},
+                                 .sin6_scope_id = address->interface};
+    if (is_probe) {
+        /* The solicited-node group of RFC 4291 ends with three bytes of the address. */
+        memcpy(group.sin6_addr.s6_addr + 11, "\x01\xFF", 2);
+        memcpy(group.sin6_addr.s6_addr + 13, address->bytes + 13, 3);
+    }
+    return sendto(fd, &packet, sizeof packet, 0, (struct sockaddr *)&group, sizeof group);
 }
 
-int holdfast_announce_address(const struct holdfast_address *address) {
+int holdfast_send_to_neighbors(int fd, const struct holdfast_address *address, bool is_probe) {
     struct ifreq answer;
     int result = query(address->interface, SIOCGIFHWADDR, &answer);
     if (result < 0 || answer.ifr_hwaddr.sa_family != ARPHRD_ETHER) return result;
-    return (address->size == 4 ? send_arp : send_advertisement)(address, answer.ifr_hwaddr.sa_data);
+    const char *hardware = answer.ifr_hwaddr.sa_data;
+    ssize_t sent = address->size == 4 ? send_arp(fd, address, hardware, is_probe)
+                                      : send_discovery(fd, address, hardware, is_probe);
+    return sent < 0 ? -errno : 0;
+}
+
+int holdfast_receive_from_neighbor(int fd, uint8_t size, uint8_t *address) {
+    union {
+        struct ether_arp arp;
+        struct nd_neighbor_advert advertisement;
+    } packet;
+    ssize_t count = recv(fd, &packet, sizeof packet, 0);
+    if (count < 0) return -errno;
+    if (size == 4) {
+        if (count < (ssize_t)sizeof packet.arp || packet.arp.arp_op != htons(ARPOP_REPLY)) return 0;
+        memcpy(address, packet.arp.arp_spa, 4);
+        return 1;
+    }
+    if (count < (ssize_t)sizeof packet.advertisement) return 0;
+    memcpy(address, &packet.advertisement.nd_na_target, 16);
+    return (packet.advertisement.nd_na_flags_reserved & ND_NA_FLAG_SOLICITED) != 0;
 }

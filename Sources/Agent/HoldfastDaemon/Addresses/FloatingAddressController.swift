@@ -41,11 +41,13 @@ final class FloatingAddressController {
         let subnets = present.filter { address in
             !address.isFloating && !address.isTentative
                 && ranges.contains { $0.contains(address.prefix) || address.prefix.contains($0) }
-                && address.isLinkUp
+        }.compactMap { address in
+            // On a link that is down, the address is still the host's own, but offers no subnet.
+            address.isLinkUp ? address.prefix : IPPrefix(address.prefix.host)
         }
         return
             (configuration.labels
-            + AddressOffer(ranges: ranges, subnets: subnets.map(\.prefix)).labels).sorted()
+            + AddressOffer(ranges: ranges, subnets: subnets).labels).sorted()
     }
 
     private func publishLabels() {

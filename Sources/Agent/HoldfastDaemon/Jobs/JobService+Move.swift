@@ -80,7 +80,9 @@ extension JobService {
             if let best = order.first(where: { $0 != origin }) { return best }
             throw Self.moveError(
                 key, why: "no other available host matches the job",
-                next: "check 'holdfast hosts', and 'hosts.require' in the job's definition")
+                next: "check 'holdfast hosts', and 'hosts.require' "
+                    + (record.job?.spec.placement.address == nil ? "" : "and 'address' ")
+                    + "in the job's definition")
         }
         if order.contains(host) { return host }
         let (why, next): (String, String) =

@@ -67,6 +67,7 @@ extension RunDocument.Cause {
         case .preStartFailed: self = .preStartFailed
         case .daemonExited: self = .daemonDied
         case .clientLost: self = .clientLost
+        case .addressLost: self = .addressLost
         }
     }
 }

@@ -1,6 +1,7 @@
 import HoldfastAPI
 import HoldfastControllers
 import HoldfastCore
+import HoldfastGuardCore
 import HoldfastNode
 import HoldfastPaxos
 import HoldfastRecords
@@ -47,6 +48,9 @@ extension APIServiceContext {
                 why = "\(address.host) is the address of \(host)"
             } else if let other = owners.updateValue(key, forKey: address.bytes) {
                 why = "job '\(other)' already uses \(address.host)"
+            } else if owners.count > Limits.addressCount {
+                why = "at most \(Limits.addressCount) jobs can have an address"
+                next = "reach the other jobs through 'port'"
             } else {
                 continue
             }

@@ -48,6 +48,7 @@ package enum RunFormat {
 extension RunDocument {
     /// Whether the run failed a check, so that its exit status does not explain its end.
     package var wasEndedBySupervisor: Bool {
-        [.notReady, .unhealthy, .preStartFailed, .daemonDied, .clientLost].contains(self.cause)
+        [.notReady, .unhealthy, .preStartFailed, .daemonDied, .clientLost, .addressLost].contains(
+            self.cause)
     }
 }

@@ -13,7 +13,7 @@ extension ClusterCache {
         .filter { PlacementOrder.isEligible($0, placement) }.map(\.host.text)
         guard let first = drained.first else {
             return "no available host matches"
-                + (placement.address.map { " and can have \($0)" } ?? "")
+                + (placement.address.map { " the job and its address \($0)" } ?? "")
         }
         return drained.count == 1
             ? "the only matching host that is up, \(first), is drained"

@@ -125,6 +125,7 @@ extension Node {
             case .unhealthy: .unhealthy
             case .daemonExited: .daemonExited
             case .clientLost: .clientLost
+            case .addressLost: .addressLost
             case .stopped: .stopped
             case .fenced: .fenced
             case .outOfMemory: .outOfMemory

@@ -52,7 +52,7 @@ extension KeyRecord {
         case .spontaneous where report.termination == .neverStarted:
             self.delay = max(Self.refusalDelay, job.spec.restart.delay)
         case .spontaneous, .outOfMemory, .timedOut, .notReady, .unhealthy, .preStartFailed,
-            .daemonExited, .clientLost:
+            .daemonExited, .clientLost, .addressLost:
             self.decideRestart(job, outcome, hasUntriedHost: report.hasUntriedHost)
             if self.idleReason == .gaveUp, mustTryAnotherHost {
                 self.idleReason = .none

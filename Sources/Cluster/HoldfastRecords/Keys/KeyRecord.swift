@@ -306,6 +306,8 @@ package struct RunOutcome: Hashable, Sendable {
         case idle = 12
         /// The client of an attached run disconnected and did not come back.
         case clientLost = 13
+        /// The host could not have, or keep, the run's floating address (G30).
+        case addressLost = 14
     }
 
     /// The classification of a finished run as successful, failed or interrupted.
@@ -361,7 +363,7 @@ extension RunOutcome.Termination {
         case .fenced, .hostShutdown: .interrupted
         case .stopped, .moved, .idle: .none
         case .timedOut, .outOfMemory, .notReady, .unhealthy, .preStartFailed, .daemonExited,
-            .clientLost:
+            .clientLost, .addressLost:
             .failed
         case .spontaneous:
             (self == .exited(code: 0)) != details.isExitCodeOverridden ? .succeeded : .failed

@@ -4,7 +4,7 @@ extension RunOutcome.Cause {
     /// Whether the job's supervisor ended the run, so that its exit status says nothing about why.
     package var isSupervisionFailure: Bool {
         switch self {
-        case .notReady, .unhealthy, .preStartFailed, .daemonExited, .clientLost: true
+        case .notReady, .unhealthy, .preStartFailed, .daemonExited, .clientLost, .addressLost: true
         case .spontaneous, .stopped, .fenced, .outOfMemory, .hostShutdown, .timedOut, .moved, .idle:
             false
         }
@@ -34,6 +34,7 @@ extension RunOutcome.Cause {
         case .preStartFailed: name = "pre_start failed"
         case .daemonExited: name = "daemon died"
         case .clientLost: name = "client lost"
+        case .addressLost: name = "address lost"
         }
         return name + (details.message.map { ": \($0)" } ?? "")
             + (details.wasKilledAfterGrace ? ", \(RunOutcome.graceText)" : "")

@@ -4,7 +4,7 @@ package import HoldfastCore
 package struct AddressOffer: Hashable, Sendable {
     /// The ranges that the host configuration allows.
     private var ranges: [IPPrefix]
-    /// The host's own addresses on the interfaces that are up, with the prefix lengths of their subnets.
+    /// The host's own addresses, with the prefix lengths of their subnets if their links are up.
     private var subnets: [IPPrefix]
 
     private static let (rangesLabel, subnetsLabel) = ("address-ranges", "address-subnets")

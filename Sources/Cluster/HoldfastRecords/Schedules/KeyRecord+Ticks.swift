@@ -141,7 +141,7 @@ extension KeyRecord {
         case .stopped, .idle: return isRestarted ? .retry(after: .zero) : .finish
         case .moved: return .retry(after: .zero)
         case .spontaneous, .outOfMemory, .timedOut, .fenced, .hostShutdown, .notReady, .unhealthy,
-            .preStartFailed, .daemonExited, .clientLost:
+            .preStartFailed, .daemonExited, .clientLost, .addressLost:
             guard attempt.status == .failed, run.attempt - run.losses <= policy.retries.count
             else { return .finish }
             return .retry(after: policy.retries.delay(after: run.attempt - run.losses))

@@ -60,7 +60,8 @@ struct DrillPlan {
 
     /// Plans the drill of a job that has passed `checkState`.
     ///
-    /// - Throws: `CommandFailure` if this version cannot read the job's definition.
+    /// - Throws: `CommandFailure` if this version cannot read the job's definition, or the job's
+    ///   host can no longer have its address.
     init(_ document: KeyDocument, hosts: [HostDocument], freezeTime: Duration) throws {
         self.key = document.key
         self.job = document.job ?? JobDocument(fields: .null)
@@ -86,6 +87,16 @@ struct DrillPlan {
             {
                 self.skippedHosts.append((host.host, "not eligible: \(refusal)"))
             } else if host.host == self.origin {
+                if let address = self.spec.placement.address,
+                    let refusal = AddressOffer(candidate.labels).refusal(of: address)
+                {
+                    throw CommandFailure(
+                        summary: "cannot rehearse the failover of '\(document.key)'",
+                        why: "it could not start again on \(host.host): \(refusal)",
+                        next:
+                            "correct that, or move the job first with 'holdfast move \(shell: document.key)'",
+                        exitStatus: .configuration)
+                }
                 self.canReturn = host.isDrained != true
             } else if !isUp || host.isDrained == true {
                 self.skippedHosts.append((host.host, isUp ? "drained" : host.state.rawValue))

@@ -24,6 +24,7 @@ extension RunDocument {
                 + "file in which it writes its PID"
         case .clientLost?:
             return "for work that must outlive its client, use 'holdfast run' without --attach"
+        case .addressLost?: return "check the job's 'address', and the network of its host"
         case nil: return nil
         case _ where self.killedAfterGrace == true:
             return "set 'stop.signal' to the signal that stops the program, or raise 'stop.grace'; "

@@ -779,10 +779,17 @@ int holdfast_set_address(const struct holdfast_address *address, uint32_t second
 int holdfast_is_gateway(const struct holdfast_address *address);
 /* Returns 1 if an interface is up and has a carrier, and otherwise 0. See netdevice(7). */
 int holdfast_is_link_up(uint32_t interface);
+/* Opens a socket for ARP if `size` is 4, or else for neighbor discovery. Needs CAP_NET_RAW. */
+int holdfast_open_neighbor_socket(uint8_t size);
 /*
- * Sends an ARP announcement (RFC 5227) or an unsolicited neighbor advertisement (RFC 4861).
- * Needs CAP_NET_RAW. Does nothing on an interface other than Ethernet.
+ * Announces an address, or asks whether another machine has it. See RFC 5227 and RFC 4861.
+ * Does nothing on an interface other than Ethernet.
  */
-int holdfast_announce_address(const struct holdfast_address *address);
+int holdfast_send_to_neighbors(int fd, const struct holdfast_address *address, bool is_probe);
+/*
+ * Reads one packet. If that answers a probe, stores the `size` bytes of the address and returns 1.
+ * Returns 0 for another packet, and -EAGAIN if there is none.
+ */
+int holdfast_receive_from_neighbor(int fd, uint8_t size, uint8_t *address);
 
 #endif

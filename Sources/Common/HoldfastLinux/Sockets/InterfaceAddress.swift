@@ -50,7 +50,7 @@ package struct InterfaceAddress: Sendable {
         self.isTentative = raw.is_tentative
     }
 
-    private func call(_ function: (UnsafePointer<holdfast_address>) -> Int32) -> Int32 {
+    fileprivate func call(_ function: (UnsafePointer<holdfast_address>) -> Int32) -> Int32 {
         var raw = holdfast_address()
         withUnsafeMutableBytes(of: &raw.bytes) { $0.copyBytes(from: self.prefix.bytes) }
         (raw.size, raw.prefix_length) = (UInt8(self.prefix.bytes.count), UInt8(self.prefix.length))
@@ -76,9 +76,52 @@ package struct InterfaceAddress: Sendable {
     package func remove() -> Bool {
         [0, -EADDRNOTAVAIL, -ENODEV].contains(self.call { holdfast_set_address($0, 0) })
     }
+}
 
-    /// Tells the neighbors that the address is now on this interface.
-    package func announce() throws(SystemCallFailure) {
-        try SystemCallFailure.check("sendto", self.call { holdfast_announce_address($0) })
+/// Announces addresses to the other machines on a link, and asks them whether they have one.
+///
+/// The sockets stay open, because closing one makes the caller wait for many milliseconds.
+package struct NeighborSockets {
+    /// The sockets, by the size of their addresses in bytes.
+    private var sockets: [Int: OwnedDescriptor] = [:]
+
+    package init() {}
+
+    /// Tells the neighbors that an address is now on its interface.
+    package mutating func announce(_ address: InterfaceAddress) throws(SystemCallFailure) {
+        try self.send(address, isProbe: false)
+    }
+
+    /// Asks the machine that has an address to answer.
+    package mutating func probe(_ address: InterfaceAddress) throws(SystemCallFailure) {
+        try self.send(address, isProbe: true)
+    }
+
+    private mutating func send(_ address: InterfaceAddress, isProbe: Bool) throws(SystemCallFailure)
+    {
+        let size = address.prefix.bytes.count
+        if self.sockets[size] == nil {
+            let fd = try SystemCallFailure.check(
+                "socket", holdfast_open_neighbor_socket(UInt8(size)))
+            self.sockets[size] = OwnedDescriptor(fd)
+        }
+        let fd = self.sockets[size]?.rawValue ?? -1
+        try SystemCallFailure.check(
+            "sendto", address.call { holdfast_send_to_neighbors(fd, $0, isProbe) })
+    }
+
+    /// Returns the bytes of the addresses for which a machine has answered since the last call.
+    package func receiveAnswers() -> Set<[UInt8]> {
+        var answers: Set<[UInt8]> = []
+        for (size, socket) in self.sockets {
+            var bytes = [UInt8](repeating: 0, count: size)
+            for _ in 0..<4096 {
+                let result = holdfast_receive_from_neighbor(
+                    socket.rawValue ?? -1, UInt8(size), &bytes)
+                guard result >= 0 else { break }
+                if result == 1 { answers.insert(bytes) }
+            }
+        }
+        return answers
     }
 }

@@ -37,10 +37,16 @@ struct AddressKeeperProcess {
 
     /// The time between two checks of the links and lifetimes.
     private static let intervalMilliseconds: Int32 = 250
+    /// How long another machine has to answer for an address, and the time between two probes.
+    private static let probeDuration = Duration.milliseconds(50)
+    private static let probeIntervalMilliseconds: Int32 = 17
     fileprivate static let failureLimit = 64
 
     private let mark: UInt32
     private var holdings: [IPPrefix: Holding] = [:]
+    private var neighbors = NeighborSockets()
+    /// The start of the probe of each address that this process is about to add.
+    private var probes: [IPPrefix: ClockReading] = [:]
     /// The version of the order, and when this process began to apply it.
     private var applied: (version: UInt64, since: ClockReading)?
 
@@ -63,7 +69,9 @@ struct AddressKeeperProcess {
     private mutating func serve(_ parent: UnixSeqpacketSocket) {
         var order: Order?
         while true {
-            parent.waitForInput(milliseconds: Self.intervalMilliseconds)
+            parent.waitForInput(
+                milliseconds: self.probes.isEmpty
+                    ? Self.intervalMilliseconds : Self.probeIntervalMilliseconds)
             // Only the newest order counts.
             reading: while true {
                 switch parent.receive() {
@@ -92,11 +100,21 @@ struct AddressKeeperProcess {
             return Report(version: order.version, isClean: false)
         }
         var kept: [IPPrefix: Holding] = [:]
-        if let lease = order.lease, !Clocks.read().hasReached(lease.deadline) {
+        let (now, probes) = (Clocks.read(), exchange(&self.probes, with: [:]))
+        let answers = self.neighbors.receiveAnswers()
+        if let lease = order.lease, !now.hasReached(lease.deadline) {
             for prefix in order.addresses {
-                do {
+                do throws(Failure) {
                     let address = try self.place(prefix, among: present)
                     let isPresent = present.contains { $0.prefix == prefix }
+                    if !isPresent {
+                        if probes[prefix] != nil, answers.contains(prefix.bytes) {
+                            throw Failure(reason: "another machine answers for that address")
+                        }
+                        guard try self.finishProbe(address, since: probes[prefix], at: now) else {
+                            continue
+                        }
+                    }
                     kept[prefix] = try self.hold(address, isPresent: isPresent, lease)
                 } catch {
                     report.failures.append((prefix, "cannot have \(prefix): \(error.reason)"))
@@ -136,17 +154,32 @@ struct AddressKeeperProcess {
         return address
     }
 
+    /// Starts or continues to ask whether another machine has an address, and returns whether that is complete.
+    private mutating func finishProbe(
+        _ address: InterfaceAddress, since start: ClockReading?, at now: ClockReading
+    )
+        throws(Failure) -> Bool
+    {
+        if let start, now.voterElapsed(since: start) >= Self.probeDuration { return true }
+        // A gateway is refused even while it is silent.
+        if start == nil, try Self.check({ () throws(SystemCallFailure) in try address.isGateway() })
+        {
+            throw Failure(reason: "it is the address of a gateway")
+        }
+        // A probe that cannot be sent is like one that is lost.
+        try? self.neighbors.probe(address)
+        self.probes[address.prefix] = start ?? Clocks.read()
+        return false
+    }
+
     /// Adds or renews an address as far as the lease allows.
     ///
     /// - Returns: `nil` if the host does not have the address now.
-    private func hold(_ address: InterfaceAddress, isPresent: Bool, _ lease: AddressLease)
+    private mutating func hold(_ address: InterfaceAddress, isPresent: Bool, _ lease: AddressLease)
         throws(Failure) -> Holding?
     {
         var holding =
             (isPresent ? self.holdings[address.prefix] : nil) ?? Holding(expiry: Clocks.read())
-        if !isPresent, try Self.check({ () throws(SystemCallFailure) in try address.isGateway() }) {
-            throw Failure(reason: "it is the address of a gateway")
-        }
         let now = Clocks.read()
         let seconds = lease.lifetime(at: now)
         if let seconds,
@@ -162,7 +195,7 @@ struct AddressKeeperProcess {
         } else if !isPresent {
             return nil
         }
-        if holding.announcementsLeft > 0, (try? address.announce()) != nil {
+        if holding.announcementsLeft > 0, (try? self.neighbors.announce(address)) != nil {
             holding.announcementsLeft -= 1
         }
         return holding
@@ -197,7 +230,7 @@ extension AddressKeeperProcess.Order {
     init(bytes: [UInt8]) throws(WireFormatError) {
         var reader = ByteReader(bytes)
         self.version = try reader.integer()
-        self.addresses = try reader.list(limit: Limits.runCount, ByteCodec.prefix.read)
+        self.addresses = try reader.list(limit: Limits.addressCount, ByteCodec.prefix.read)
         self.lease = try reader.optional { reader throws(WireFormatError) in
             AddressLease(deadline: try reader.clockReading(), end: try reader.clockReading())
         }

@@ -55,8 +55,13 @@ extension GuardLoop {
                     in: slot, because: "cannot have an address with a lease.term below \(minimum)")
             }
         }
+        for slot in slots.dropFirst(Limits.addressCount) {
+            self.failRun(in: slot, because: "a host has at most \(Limits.addressCount) addresses")
+        }
         var order = self.floating.order
-        order.addresses = slots.compactMap { self.floating.addresses[$0] }
+        order.addresses = slots.prefix(Limits.addressCount).compactMap {
+            self.floating.addresses[$0]
+        }
         order.lease = self.machine.addressLease
         if order.addresses != self.floating.order.addresses { order.version += 1 }
         if exchange(&self.floating.order, with: order) != order {

@@ -393,6 +393,8 @@ package struct RunExit: Hashable, Sendable {
         case daemonExited = 10
         /// The client of an attached run disconnected and did not come back.
         case clientLost = 11
+        /// The host could not have, or keep, the run's floating address (G30).
+        case addressLost = 12
     }
 
     package var status: Status

@@ -63,8 +63,13 @@ extension GuardStateMachine {
         if run.stopState == .notRequested { self.runs[slot]?.details.message = reason }
         // A runner that still waits for the address reads no request.
         guard run.hasRunner, run.runner?.commandStartedAt == nil else {
-            return self.startStopSequence(slot, .unhealthy, at: now)
+            return self.startStopSequence(slot, .addressLost, at: now)
         }
-        return self.kill(slot, .unhealthy)
+        return self.kill(slot, .addressLost)
     }
+}
+
+extension Limits {
+    /// The maximum number of jobs with an address, which bounds the work of placement and of the guard.
+    package static let addressCount = 256
 }

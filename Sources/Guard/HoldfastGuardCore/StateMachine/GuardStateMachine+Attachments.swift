@@ -337,7 +337,7 @@ extension GuardRun {
     var detachReason: ProcessDetachReason {
         switch self.cause {
         case .natural, .outOfMemory, .setupFailed, .preStartFailed, .notReady, .unhealthy,
-            .daemonExited, .clientLost:
+            .daemonExited, .clientLost, .addressLost:
             .exited
         case .stopped: .requested
         case .fenced: .fenced

@@ -133,7 +133,9 @@ extension RunExit.Cause {
     /// Whether the cause is a failure of the job that a runner can detect.
     var isJobFailure: Bool {
         switch self {
-        case .setupFailed, .preStartFailed, .notReady, .unhealthy, .daemonExited, .clientLost: true
+        case .setupFailed, .preStartFailed, .notReady, .unhealthy, .daemonExited, .clientLost,
+            .addressLost:
+            true
         case .natural, .stopped, .fenced, .outOfMemory, .guardShutdown: false
         }
     }
