@@ -3,10 +3,11 @@ import Testing
 
 /// A file or directory in `Tests/Golden` that one test generates completely.
 enum GoldenSet: String, CaseIterable {
+    /// The tests of each format generate this set, with `GoldenBytes`.
+    case formats
     /// The gate's phase `models` generates this set.
     case models
     case openAPI = "openapi.json"
-    case records
     case simulator
 
     static let repository = URL(filePath: #filePath)

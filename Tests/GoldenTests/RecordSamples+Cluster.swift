@@ -67,4 +67,24 @@ extension RecordSamples {
             EncodedSample("rekeyed-and-leaving", Member.bytes(of: [plain, leaving])),
         ]
     }
+
+    func storeHeads() -> [EncodedSample] {
+        var head = StoreHead(
+            cluster: Identifier128(high: 1, low: 2), version: 3,
+            voter: .init(host: self.host, acceptor: self.identifier),
+            nonce: 4, state: .serving, leaseDuration: .seconds(5),
+            longestLeaseDuration: .seconds(6), commitNumber: 12,
+            lastChange: 11, takeoverVersion: 2, takeoverCommit: 7, ceiling: 99,
+            standbys: [self.nonce])
+        return StoreHead.State.allCases.map {
+            head.state = $0
+            return EncodedSample("\($0)", head, head.bytes, StoreHead.init(bytes:))
+        }
+    }
+
+    func externalRows() -> [EncodedSample] {
+        let accepted = Accepted(ballot: Ballot(counter: 5, incarnation: 77), value: [1, 2, 3])
+        let row = RegisterRow(register: .key(self.key), accepted: accepted).storeRow
+        return [EncodedSample("value", row.value), EncodedSample("key", row.key)]
+    }
 }

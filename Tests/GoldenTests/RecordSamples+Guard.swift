@@ -2,12 +2,17 @@ import HoldfastCore
 import HoldfastGuard
 import HoldfastGuardCore
 import HoldfastLinux
+import TestSupport
+import Testing
 
 /// Samples of the guard's messages, and of the state that it keeps when it re-executes itself.
 extension RecordSamples {
     func guardStates() throws -> [EncodedSample] {
         try Containment.allCases.map { containment in
             let saved = self.guardState(containment)
+            #expect(
+                try SerializedGuardState(decoding: saved.encoded() + LaterFields.ignorable) == saved
+            )
             return EncodedSample("\(containment)", saved, try saved.encoded()) {
                 try SerializedGuardState(decoding: $0)
             }

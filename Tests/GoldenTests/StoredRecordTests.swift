@@ -1,6 +1,11 @@
 import HoldfastCore
+import HoldfastGuard
 import HoldfastRecords
+import HoldfastStorage
+import TestSupport
 import Testing
+
+@testable import HoldfastAPI
 
 /// Records the encoding of every stored type, as one named sample per line.
 @Suite("Golden files: stored records")
@@ -8,24 +13,47 @@ struct StoredRecordTests {
     @Test("The encoding of stored records is unchanged")
     func encodingIsUnchanged() throws {
         let samples = try RecordSamples()
-        let files: [String: [EncodedSample]] = [
-            "key": try samples.keys(), "job": try samples.jobs(),
-            "schedule": try samples.schedules(), "entry": try samples.entries(),
-            "task": try samples.tasks() + samples.permitLogs(),
-            "past-runs": try samples.runHistories(),
-            "invitation": try samples.invitations(), "note": try samples.jsonValues(),
-            "session": try samples.sessions(), "host": try samples.hosts(),
-            "configuration": try samples.configurations(), "members": samples.members(),
-            "sequence-ledger": try samples.sequenceRows(), "store": try samples.storeRows(),
-            "backup": samples.backup(), "log-index": try samples.logIndex(),
-            "saved-guard": try samples.guardStates(), "guard-frames": try samples.guardFrames(),
+        let (record, store) = (Int(KeyRecord().bytes[0]), Int(AcceptorStore.formatVersion))
+        // Without a version here, it is the first byte.
+        let files: [(String, Int?, [EncodedSample])] = [
+            ("key", nil, try samples.keys()), ("job", record, try samples.jobs()),
+            ("schedule", record, try samples.schedules()), ("entry", nil, try samples.entries()),
+            ("task", nil, try samples.tasks()), ("permit-log", nil, samples.permitLogs()),
+            ("past-runs", nil, try samples.runHistories()),
+            ("invitation", nil, try samples.invitations()),
+            ("json", Int(EntryRecord().bytes[0]), try samples.jsonValues()),
+            ("session", nil, try samples.sessions()), ("host", nil, try samples.hosts()),
+            ("configuration", nil, try samples.configurations()),
+            ("members", nil, samples.members()),
+            ("store-head", nil, samples.storeHeads()), ("store-row", nil, samples.externalRows()),
+            ("sequence-ledger", store, try samples.sequenceRows()),
+            ("store", store, try samples.storeRows()),
+            ("backup", Int(BackupFile.formatVersion), samples.backup()),
+            ("log-index", store, try samples.logIndex()),
+            ("saved-guard", Int(SerializedGuardState.version), try samples.guardStates()),
+            ("run-control", nil, try samples.guardFrames()),
         ]
-        var texts: [String: String] = [:]
-        for (name, samples) in files {
+        for (name, version, samples) in files {
             #expect(Set(samples.map(\.name)).count == samples.count, "duplicate name in \(name)")
-            texts["records/\(name).txt"] = samples.map(\.line).joined()
+            #expect(throws: Never.self) {
+                try GoldenBytes.check(
+                    name, version: version ?? Int(samples[0].bytes[0]),
+                    lines: samples.map { GoldenBytes.line($0.name, $0.bytes) })
+            }
         }
-        try GoldenSet.records.check(texts)
+    }
+
+    @Test("A sample can be added at any time, but changed or removed only with a higher version")
+    func updates() throws {
+        func update(_ version: Int, _ lines: String...) -> String? {
+            try? GoldenBytes.update(
+                "version 2\na 01\nb 02\n", in: "file", version: version, lines: lines)
+        }
+        #expect(update(2, "a 01", "c 03", "b 02") == "version 2\na 01\nc 03\nb 02\n")
+        #expect(
+            update(2, "a 01", "b 03") == nil && update(2, "a 01") == nil
+                && update(1, "a 01", "b 02") == nil)
+        #expect(update(3, "b 03") == "version 3\nb 03\n")
     }
 }
 
@@ -33,12 +61,6 @@ struct StoredRecordTests {
 struct EncodedSample {
     let name: String
     let bytes: [UInt8]
-
-    /// The name, followed by the bytes in hexadecimal if there are any.
-    var line: String {
-        let hex = self.bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
-        return hex.isEmpty ? "\(self.name)\n" : "\(self.name) \(hex)\n"
-    }
 
     init(_ name: String, _ bytes: [UInt8]) {
         self.name = name

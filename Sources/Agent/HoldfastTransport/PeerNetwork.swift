@@ -52,8 +52,6 @@ package final class PeerNetwork {
     private let directoryID: Identifier128
     private let silenceTimeout: TimeAmount
     let security: PeerTLSContext
-    /// The protocol versions that this host supports.
-    let versions: ClosedRange<UInt16>
     private var rateLimiter = HandshakeRateLimiter()
     private let listenAddress: PeerAddress
     /// This host's address in the member list, which may be out of date.
@@ -112,7 +110,6 @@ package final class PeerNetwork {
     ///   - silenceTimeout: How long a peer's process may send no frames before another process can
     ///     take over its name.
     ///   - security: This host's TLS credentials.
-    ///   - versions: The protocol versions to support. Defaults to all known versions.
     ///   - listeners: The provider of the listening socket.
     ///   - loop: The event loop on which all calls are made, including this one.
     ///   - delegate: The receiver of all callbacks. It is retained until `stop`.
@@ -120,7 +117,7 @@ package final class PeerNetwork {
         localHost: HostName, incarnation: UInt64, directoryID: Identifier128,
         listenAddress: PeerAddress,
         advertisedAddress: PeerAddress? = nil, silenceTimeout: Duration, security: PeerTLSContext,
-        versions: ClosedRange<UInt16>? = nil, listeners: Listeners = Listeners(),
+        listeners: Listeners = Listeners(),
         loop: any EventLoop, delegate: any PeerNetworkDelegate
     ) {
         loop.preconditionInEventLoop()
@@ -129,7 +126,6 @@ package final class PeerNetwork {
         self.directoryID = directoryID
         self.silenceTimeout = TimeAmount(silenceTimeout)
         self.security = security
-        self.versions = versions ?? PeerHello.supportedVersions
         self.listenAddress = listenAddress
         self.listeners = listeners
         self.advertisedAddress = advertisedAddress
@@ -473,13 +469,13 @@ extension PeerNetwork {
 
 /// Callbacks from outbound connections.
 extension PeerNetwork {
-    func makeHello(to host: HostName, version: UInt16) -> PeerHello {
+    func makeHello(to host: HostName) -> PeerHello {
         // If the configured port is 0, use the port that the kernel assigned.
         let bound =
             self.listenAddress.port == 0
             ? self.localAddress ?? self.listenAddress : self.listenAddress
         return PeerHello(
-            version: version, sender: self.localHost, receiver: host, incarnation: self.incarnation,
+            sender: self.localHost, receiver: host, incarnation: self.incarnation,
             directoryID: self.directoryID, address: self.advertisedAddress ?? bound)
     }
 

@@ -81,6 +81,6 @@ package struct AuthenticatedJoinMessage: Equatable, Sendable {
         self.invitationID = try input.integer()
         self.proof = try input.blob(limit: Ed25519Key.signatureBytes)
         self.content = try input.blob(limit: Limits.joinResponseBytes)
-        try input.finish()
+        try input.finishWithUnknownFields()
     }
 }

@@ -95,7 +95,7 @@ package struct Invitation: Hashable, Sendable {
                 let text = try input.raw(count: Int(try input.byte()))
                 self.addresses.append(try PeerAddress(String(decoding: text, as: UTF8.self)))
             }
-            try input.finish()
+            try input.finishWithUnknownFields()
         } catch {
             throw .mistyped
         }

@@ -18,7 +18,7 @@ extension ByteWriter {
         self.write(accepted.value)
     }
 
-    package mutating func write(_ configuration: ClusterConfiguration) {
+    fileprivate mutating func write(_ configuration: ClusterConfiguration) {
         self.write(configuration.cluster)
         self.write(configuration.name)
         self.write(configuration.version)
@@ -64,7 +64,7 @@ extension ByteReader {
         Accepted(ballot: try self.ballot(), value: try self.blob(limit: Limits.recordBytes))
     }
 
-    package mutating func configuration() throws(WireFormatError) -> ClusterConfiguration {
+    fileprivate mutating func configuration() throws(WireFormatError) -> ClusterConfiguration {
         var configuration = ClusterConfiguration(
             cluster: try self.identifier(), name: try self.text(limit: Limits.textBytes),
             version: try self.counter(), voters: try self.voters(),
@@ -108,6 +108,7 @@ extension ClusterConfiguration {
         var out = ByteWriter()
         out.write(Self.format)
         out.write(self)
+        out.write(self.unknownFields)
         return out.bytes
     }
 
@@ -119,6 +120,6 @@ extension ClusterConfiguration {
         var input = ByteReader(bytes)
         guard try input.byte() == Self.format else { throw .unknown }
         self = try input.configuration()
-        try input.finish()
+        self.unknownFields = try input.finishWithUnknownFields()
     }
 }

@@ -54,6 +54,7 @@ package struct ClusterConfiguration: Hashable, Sendable {
         var replacementDelay: Duration?
         var engine = Engine.builtin
         var areVotersNamed = false
+        var unknownFields = UnknownFields()
     }
 
     /// The fields, as the only element of an array, which serves as a copy-on-write box.
@@ -122,6 +123,11 @@ package struct ClusterConfiguration: Hashable, Sendable {
     package var areVotersNamed: Bool {
         get { self.storage[0].areVotersNamed }
         set { self.storage[0].areVotersNamed = newValue }
+    }
+    /// The fields of a later release, which a rewrite keeps.
+    var unknownFields: UnknownFields {
+        get { self.storage[0].unknownFields }
+        set { self.storage[0].unknownFields = newValue }
     }
 
     package static let defaultReplacementDelay = Duration.seconds(300)

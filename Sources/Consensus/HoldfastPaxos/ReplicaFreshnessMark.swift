@@ -31,7 +31,7 @@ package struct ReplicaFreshnessMark: Hashable, Sendable {
     package init(bytes: [UInt8]) throws(WireFormatError) {
         var input = ByteReader(bytes)
         self = try input.completenessMark()
-        try input.finish()
+        try input.finishWithUnknownFields()
     }
 }
 

@@ -55,10 +55,11 @@ package enum SessionChange: Hashable, Sendable {
             guard isChosen else { return .keep(.closingNotChosen) }
             return .write(next)
         case .updateDetails(let epoch, let nonce, let details):
-            guard let record, record.epoch == epoch, record.nonce == nonce, record.isOpen else {
+            guard var record, record.epoch == epoch, record.nonce == nonce, record.isOpen else {
                 return .keep(.wrongEpoch)
             }
-            return .write(SessionRecord(epoch: epoch, nonce: nonce, phase: .open(details)))
+            record.phase = .open(details)
+            return .write(record)
         case .close(let epoch, let nonce, let reason):
             guard let record, record.epoch == epoch, record.nonce == nonce else {
                 return .keep(.wrongEpoch)
@@ -66,8 +67,8 @@ package enum SessionChange: Hashable, Sendable {
             // S2 °: a close is final, regardless of its reason.
             // mutant s2ClosedIsFinal: true
             guard record.isOpen else { return .keep(.already) }
-            var closed = SessionRecord(epoch: epoch, nonce: nonce, phase: .closed(reason))
-            closed.formerLabels = record.labels
+            var closed = record
+            (closed.phase, closed.formerLabels) = (.closed(reason), record.labels)
             return .write(closed)
         }
     }

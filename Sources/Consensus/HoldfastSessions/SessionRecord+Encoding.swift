@@ -24,6 +24,7 @@ extension SessionRecord {
             out.write(UInt8(2))
             out.write(reason.rawValue)
         }
+        out.write(self.unknownFields)
         return out.bytes
     }
 
@@ -54,8 +55,8 @@ extension SessionRecord {
         case 2: phase = .closed(try input.tag(SessionCloseReason.self))
         default: throw .unknown
         }
-        try input.finish()
         self.init(epoch: epoch, nonce: nonce, phase: phase)
+        self.unknownFields = try input.finishWithUnknownFields()
         if !self.isOpen { self.formerLabels = labels }
     }
 }

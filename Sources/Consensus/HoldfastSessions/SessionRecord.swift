@@ -14,6 +14,8 @@ package struct SessionRecord: Hashable, Sendable {
     package var phase: Phase
     /// The labels that the host had when its session was closed.
     var formerLabels: [SessionLabel] = []
+    /// The fields of a later release, which a rewrite keeps.
+    var unknownFields = UnknownFields()
 
     /// The host's last known labels, in sorted order.
     package var labels: [SessionLabel] { self.details?.labels ?? self.formerLabels }

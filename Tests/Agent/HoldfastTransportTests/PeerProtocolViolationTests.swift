@@ -27,7 +27,7 @@ extension TransportTests {
             Violation(
                 testDescription: "an oversized hello",
                 bytes: PeerWireBytes.firstFrame(
-                    Array("HOLDFAST".utf8) + Array(repeating: 1, count: 1000)),
+                    Array("HOLDFAST".utf8) + Array(repeating: 1, count: 2100)),
                 closeReason: .missingHello),
             Violation(
                 testDescription: "wrong magic",

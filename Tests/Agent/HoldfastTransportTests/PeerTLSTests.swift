@@ -180,25 +180,5 @@ extension TransportTests {
             #expect(
                 count("10.0.0.3", isKnown: false, in: 6) == HandshakeRateLimiter.perAddressLimit)
         }
-
-        @Test("Hosts of different releases negotiate a common protocol version")
-        func versionNegotiation() async throws {
-            let (portA, portB) = try RawSocket.freePorts()
-            let a = try await PeerTestHost("a", port: portA, versions: 3...5, peers: [("b", portB)])
-            let b = try await PeerTestHost("b", port: portB, versions: 2...3, peers: [("a", portA)])
-            try await eventually("both are up") {
-                a.recorder.events.contains(.up("b")) && b.recorder.events.contains(.up("a"))
-            }
-            #expect(!a.recorder.events.contains(.helloRejected(.wrongVersion, by: "b")))
-            try await b.stop()
-            let old = try await PeerTestHost(
-                "b", port: portB, incarnation: 2, versions: 1...2, peers: [("a", portA)])
-            try await eventually("told apart") {
-                a.recorder.events.contains(.helloRejected(.wrongVersion, by: "b"))
-                    && old.recorder.events.contains(.helloRejected(.wrongVersion, by: "a"))
-            }
-            try await a.stop()
-            try await old.stop()
-        }
     }
 }

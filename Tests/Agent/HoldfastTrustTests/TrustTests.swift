@@ -1,5 +1,6 @@
 import HoldfastAddresses
 import HoldfastCore
+import TestSupport
 import Testing
 
 @testable import HoldfastTrust
@@ -80,6 +81,10 @@ struct TrustTests {
         let request = AuthenticatedJoinMessage(
             request: [1, 2, 3], with: Self.invitation(), joiner: Self.joiner, member: Self.member)
         let message = isRequest ? request : response
+        try GoldenBytes.check(
+            "join-proof", version: message.bytes[0], [request, response], \.bytes)
+        try GoldenBytes.check(
+            "invitation-text", version: message.bytes[0], lines: [Self.invitation().text])
         func isValid(
             _ message: AuthenticatedJoinMessage, by verifier: InvitationVerifier,
             joiner: Identifier128 = Self.joiner, member: Identifier128 = Self.member

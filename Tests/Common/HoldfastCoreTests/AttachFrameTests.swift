@@ -1,4 +1,5 @@
 import HoldfastCore
+import TestSupport
 import Testing
 
 @Suite("The frames of attached runs")
@@ -19,6 +20,8 @@ struct AttachFrameTests {
             while let frame = try decoder.next() { decoded.append(frame) }
         }
         #expect(decoded == frames)
+        try GoldenBytes.check(
+            "attach-frames", version: 1, frames.filter { $0.bytes.count < 100 }, \.bytes)
     }
 
     @Test(

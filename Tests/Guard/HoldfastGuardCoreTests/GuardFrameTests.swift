@@ -1,5 +1,6 @@
 import HoldfastCore
 import HoldfastGuardCore
+import TestSupport
 import Testing
 
 @Suite("Frames between the agent and the guard")
@@ -7,6 +8,12 @@ struct GuardFrameTests {
     @Test("A request survives an encoding round trip", arguments: GuardSamples.requests)
     func requestRoundTrip(_ request: GuardRequest) throws {
         #expect(try GuardFrame.decodeRequest(GuardFrame.encode(request)) == request)
+        #expect(
+            try GuardFrame.decodeRequest(GuardFrame.encode(request) + LaterFields.ignorable)
+                == request)
+        #expect(throws: GuardFrameError.self) {
+            try GuardFrame.decodeRequest(GuardFrame.encode(request) + LaterFields.required)
+        }
     }
 
     @Test("A report survives an encoding round trip", arguments: GuardSamples.reports)
@@ -15,6 +22,29 @@ struct GuardFrameTests {
         var decoder = GuardReportDecoder()
         #expect(frames.count == 1)
         #expect(try decoder.receive(frames[0]) == report)
+        #expect(try decoder.receive(frames[0] + LaterFields.ignorable) == report)
+    }
+
+    @Test("The encoding of requests and reports is unchanged")
+    func goldenBytes() throws {
+        let version = try GuardFrame.encode(GuardSamples.requests[0])[0]
+        var launch = GuardSamples.launchSpec()
+        launch.address = IPPrefix("192.0.2.10/24")
+        var session = GuardSamples.session
+        session.safeDuration = .seconds(5)
+        let requests = GuardSamples.requests + [.launch(launch), .adopt(session)]
+        try GoldenBytes.check("guard-requests", version: version, requests) {
+            try GuardFrame.encode($0)
+        }
+        try GoldenBytes.check("guard-reports", version: version, GuardSamples.reports) {
+            try GuardFrame.encode($0)[0]
+        }
+        let toRunner: [RunnerRequest] = [.stop(isFenced: true), .control(request: 9, .signal(1))]
+        try GoldenBytes.check("runner-requests", version: version, toRunner, \.bytes)
+        let policy = LaunchPolicy(
+            groups: [7], allowsOtherGroups: true, programRules: ExecRestrictions(),
+            addressRanges: [launch.address].compactMap(\.self))
+        try GoldenBytes.check("launch-policy", version: version, [policy]) { try $0.encoded() }
     }
 
     @Test("A launch with an unknown optional field is rejected")
@@ -24,13 +54,6 @@ struct GuardFrameTests {
         #expect(throws: GuardFrameError.invalid(.frame)) {
             try GuardFrame.decodeRequest(frame.dropLast() + field + [0])
         }
-    }
-
-    @Test("The wire layout matches the layout that other releases read")
-    func wireLayoutIsStable() throws {
-        #expect(
-            try GuardFrame.encode(.revoke(RunID(key: "k", token: 0x0102)))
-                == [1, 5, 1, 0, 0, 0, UInt8(ascii: "k"), 2, 1, 0, 0, 0, 0, 0, 0])
     }
 
     @Test("A hello with the maximum number of runs arrives complete, in frames within the limit")
@@ -206,7 +229,7 @@ struct GuardFrameTests {
     }
 
     /// Checks that no input crashes the decoders, and that every frame that decodes encodes back to
-    /// the same bytes.
+    /// the same bytes, without its unknown fields.
     ///
     /// The inputs are mutated valid frames and random frames. A failure prints its seed.
     @Test(
@@ -227,12 +250,18 @@ struct GuardFrameTests {
                 let count = Int(random.next() % 80)
                 frame = [1] + (0..<count).map { _ in UInt8(truncatingIfNeeded: random.next()) }
             }
+            func check(_ encoded: [UInt8], _ comment: Comment) {
+                var rest = ByteReader(frame.dropFirst(encoded.count))
+                #expect(
+                    frame.starts(with: encoded) && (try? rest.finishWithUnknownFields()) != nil,
+                    comment)
+            }
             if let request = try? GuardFrame.decodeRequest(frame) {
-                #expect(try GuardFrame.encode(request) == frame, "seed \(seed), step \(step)")
+                try check(GuardFrame.encode(request), "seed \(seed), step \(step)")
             }
             var decoder = GuardReportDecoder()
             if let report = try? decoder.receive(frame) {
-                #expect(try GuardFrame.encode(report) == [frame], "seed \(seed), step \(step)")
+                try check(Array(GuardFrame.encode(report).joined()), "seed \(seed), step \(step)")
             }
         }
     }

@@ -57,8 +57,7 @@ struct FuzzTarget: Sendable {
     private static let unauthenticatedPeers: [FuzzTarget] = [
         .decodeOnly("greeting") { try PeerHello(reading: ChecksumTrailer.append(to: $0)) },
         .decodeOnly("answer to a greeting") {
-            PeerHelloReply(
-                reading: ChecksumTrailer.append(to: $0), to: PeerHello.supportedVersions.upperBound)
+            PeerHelloReply(reading: ChecksumTrailer.append(to: $0))
         },
         .decodeOnly("frames") { bytes in
             var splitter = FrameDecoder()

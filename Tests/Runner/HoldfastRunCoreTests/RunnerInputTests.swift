@@ -112,6 +112,12 @@ struct RunnerInputTests {
         #expect(throws: WireFormatError.badText) { try RunnerPlan(bytes: plan.bytes) }
     }
 
+    @Test("The encoding of a plan is unchanged, and unknown fields are skipped")
+    func goldenBytes() throws {
+        try GoldenBytes.check("runner-plan", version: 1, [Self.plan], \.bytes)
+        #expect(try RunnerPlan(bytes: Self.plan.bytes + LaterFields.ignorable) == Self.plan)
+    }
+
     @Test("Damaged input is rejected or decoded, and never traps")
     func damagedInput() throws {
         var random = SeededRandom(seed: 1)

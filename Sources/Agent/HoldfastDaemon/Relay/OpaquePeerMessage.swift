@@ -89,7 +89,7 @@ enum OpaquePeerMessage: Equatable {
                 try input.list(limit: ClusterAlerts.Problem.allCases.count, Self.problem))
         case .space: self = .space(try SpaceMessage(reading: &input))
         }
-        try input.finish()
+        try input.finishWithUnknownFields()
     }
 
     private static func problem(_ input: inout ByteReader) throws(WireFormatError) -> HostProblem {

@@ -13,13 +13,9 @@ internal import NIOCore
 /// 4. The sender's data directory ID (16 bytes)
 /// 5. The host names of the sender and the receiver, each with a 1-byte length
 /// 6. The sender's listening address, with a 2-byte length
-/// 7. Optionally, the two addresses of an `PeerAddressFallbackReport`, in the same format
+/// 7. Trailing fields; see `UnknownFields`
 /// 8. The CRC-32C of all preceding bytes (4 bytes)
-///
-/// A host first sends the newest version that it supports. An older host replies with its own
-/// newest version, which the sender uses in the next attempt.
 struct PeerHello: Equatable {
-    var version: UInt16 = Self.supportedVersions.upperBound
     var sender: HostName
     var receiver: HostName
     var incarnation: UInt64
@@ -33,19 +29,29 @@ struct PeerHello: Equatable {
     var fallback: PeerAddressFallbackReport?
 
     static let magic: [UInt8] = Array("HOLDFAST".utf8)
-    /// The protocol versions that this release supports.
-    static let supportedVersions: ClosedRange<UInt16> = 3...3
-    /// The maximum length of an address in bytes: a host name plus brackets, a colon and a port.
-    private static let addressBytes = Limits.domainNameBytes + 8
-    /// The maximum size of a hello or its reply, in bytes.
-    static let byteLimit =
-        8 + 2 + 8 + 16 + 2 * (1 + Limits.hostNameBytes) + 3 * (2 + Self.addressBytes) + 4
+    /// The protocol version, which both hosts must have.
+    static let version: UInt16 = 3
+    /// The maximum size of a hello or its reply in bytes, with room for the fields of a later release.
+    static let byteLimit = 2048
+
+    private static let trailingFields: [OptionalFieldCodec<PeerHello>] = [
+        .init(
+            128,
+            ByteCodec<PeerAddressFallbackReport> {
+                $0.write("\($1.failed)")
+                $0.write("\($1.used)")
+            } read: { (r) throws(WireFormatError) in
+                guard let failed = try? PeerAddress(r.text(limit: PeerHello.byteLimit)),
+                    let used = try? PeerAddress(r.text(limit: PeerHello.byteLimit))
+                else { throw .badText }
+                return PeerAddressFallbackReport(failed: failed, used: used)
+            }, get: { $0.fallback }, set: { $0.fallback = $1 })
+    ]
 
     init(
-        version: UInt16, sender: HostName, receiver: HostName, incarnation: UInt64,
+        sender: HostName, receiver: HostName, incarnation: UInt64,
         directoryID: Identifier128, address: PeerAddress
     ) {
-        self.version = version
         self.sender = sender
         self.receiver = receiver
         self.incarnation = incarnation
@@ -55,7 +61,7 @@ struct PeerHello: Equatable {
 
     var bytes: [UInt8] {
         var buffer = ByteBuffer(bytes: Self.magic)
-        buffer.writeInteger(self.version, endianness: .little)
+        buffer.writeInteger(Self.version, endianness: .little)
         buffer.writeInteger(self.incarnation, endianness: .little)
         buffer.writeInteger(self.directoryID.low, endianness: .little)
         buffer.writeInteger(self.directoryID.high, endianness: .little)
@@ -63,12 +69,12 @@ struct PeerHello: Equatable {
             buffer.writeInteger(UInt8(name.text.utf8.count))
             buffer.writeString(name.text)
         }
-        for address in [self.address] + (self.fallback.map { [$0.failed, $0.used] } ?? []) {
-            let text = Array("\(address)".utf8)
-            buffer.writeInteger(UInt16(text.count), endianness: .little)
-            buffer.writeBytes(text)
-        }
-        return ChecksumTrailer.append(to: Array(buffer: buffer))
+        let address = Array("\(self.address)".utf8)
+        buffer.writeInteger(UInt16(address.count), endianness: .little)
+        buffer.writeBytes(address)
+        var fields = ByteWriter()
+        fields.write(trailing: Self.trailingFields, of: self)
+        return ChecksumTrailer.append(to: Array(buffer: buffer) + fields.bytes)
     }
 
     enum DecodeError: Error {
@@ -78,20 +84,15 @@ struct PeerHello: Equatable {
         case checksumMismatch
     }
 
-    /// Decodes a hello.
+    /// Decodes the payload of a connection's initial frame.
     ///
-    /// - Parameters:
-    ///   - bytes: The payload of the connection's initial frame.
-    ///   - versions: The protocol versions to accept.
-    /// - Throws: `DecodeError` if the frame is malformed or corrupt, or has an unsupported version.
-    init(
-        reading bytes: [UInt8], versions: ClosedRange<UInt16> = Self.supportedVersions
-    ) throws(DecodeError) {
+    /// - Throws: `DecodeError` if the frame is malformed or corrupt, or has another version.
+    init(reading bytes: [UInt8]) throws(DecodeError) {
         var buffer = ByteBuffer(bytes: bytes)
         guard buffer.readBytes(length: Self.magic.count) == Self.magic,
             let version = buffer.readInteger(endianness: .little, as: UInt16.self)
         else { throw .malformed }
-        guard versions.contains(version) else { throw .wrongVersion }
+        guard version == Self.version else { throw .wrongVersion }
         guard let content = ChecksumTrailer.verify(bytes) else { throw .checksumMismatch }
         buffer.moveWriterIndex(to: content.count)
         guard let incarnation = buffer.readInteger(endianness: .little, as: UInt64.self),
@@ -101,13 +102,13 @@ struct PeerHello: Equatable {
             let address = Self.readAddress(&buffer)
         else { throw .malformed }
         self.init(
-            version: version, sender: sender, receiver: receiver, incarnation: incarnation,
+            sender: sender, receiver: receiver, incarnation: incarnation,
             directoryID: Identifier128(high: high, low: low), address: address)
-        guard buffer.readableBytes > 0 else { return }
-        guard let failed = Self.readAddress(&buffer), let used = Self.readAddress(&buffer),
-            buffer.readableBytes == 0
+        var rest = ByteReader(Array(buffer: buffer))
+        guard let hello = try? rest.read(trailing: Self.trailingFields, into: self),
+            (try? rest.finishWithUnknownFields()) != nil
         else { throw .malformed }
-        self.fallback = PeerAddressFallbackReport(failed: failed, used: used)
+        self = hello
     }
 
     private static func readAddress(_ buffer: inout ByteBuffer) -> PeerAddress? {
@@ -129,12 +130,8 @@ struct PeerHello: Equatable {
 /// The reply to a `PeerHello`, which is the only frame that the accepting host sends on the
 /// connection.
 ///
-/// It consists of "HOLDFAST", the protocol version, the status and a CRC-32C. An `accepted` status
-/// may be followed by a 16-byte key fingerprint, before the checksum.
+/// It consists of "HOLDFAST", the protocol version, the status, trailing fields and a CRC-32C.
 struct PeerHelloReply: Equatable {
-    /// The protocol version of the hello or, if the replying host does not support it, that host's
-    /// newest version.
-    var version: UInt16
     var status: PeerHelloStatus
     /// The fingerprint that the replying host has on record for the dialing host, if it is a
     /// predecessor of the presented key.
@@ -142,41 +139,46 @@ struct PeerHelloReply: Equatable {
     /// Set only if the status is `accepted`.
     var key: Identifier128?
 
-    init(_ status: PeerHelloStatus, version: UInt16, key: Identifier128? = nil) {
+    private static let trailingFields: [OptionalFieldCodec<PeerHelloReply>] = [
+        .init(
+            128,
+            ByteCodec<Identifier128> {
+                $0.write($1)
+            } read: { (r) throws(WireFormatError) in
+                try r.identifier()
+            },
+            get: { $0.key }, set: { $0.key = $1 })
+    ]
+
+    init(_ status: PeerHelloStatus, key: Identifier128? = nil) {
         self.status = status
-        self.version = version
         self.key = status == .accepted ? key : nil
     }
 
     var bytes: [UInt8] {
         var out = ByteWriter(reserving: 32)
         for byte in PeerHello.magic { out.write(byte) }
-        out.write(self.version)
+        out.write(PeerHello.version)
         out.write(self.status.rawValue)
-        if let key { out.write(key) }
+        out.write(trailing: Self.trailingFields, of: self)
         return ChecksumTrailer.append(to: out.bytes)
     }
 
-    /// Decodes the reply to a hello that was sent with `requestedVersion`.
-    ///
-    /// A reply with a different version means that the peer does not support the requested one.
-    init?(reading bytes: [UInt8], to requestedVersion: UInt16) {
+    /// Decodes a reply, which has the status `wrongVersion` if it is from another protocol version.
+    init?(reading bytes: [UInt8]) {
         guard bytes.count >= 11, bytes.starts(with: PeerHello.magic) else { return nil }
-        self.version = UInt16(bytes[8]) | UInt16(bytes[9]) << 8
-        guard self.version == requestedVersion else {
+        guard UInt16(bytes[8]) | UInt16(bytes[9]) << 8 == PeerHello.version else {
             self.status = .wrongVersion
             return
         }
         guard let content = ChecksumTrailer.verify(bytes), content.count >= 11,
             let status = PeerHelloStatus(rawValue: content[10])
         else { return nil }
-        self.status = status
-        guard content.count > 11 else { return }
-        var rest = ByteReader(Array(content.dropFirst(11)))
-        guard status == .accepted, let key = try? rest.identifier(), rest.remaining == 0 else {
-            return nil
-        }
-        self.key = key
+        var rest = ByteReader(content.dropFirst(11))
+        guard let reply = try? rest.read(trailing: Self.trailingFields, into: Self(status)),
+            status == .accepted || reply.key == nil, (try? rest.finishWithUnknownFields()) != nil
+        else { return nil }
+        self = reply
     }
 }
 

@@ -159,11 +159,11 @@ final class InboundPeerHandler: ChannelInboundHandler {
             return self.reject(.missingHello, context: context)
         }
         do throws(PeerHello.DecodeError) {
-            let hello = try PeerHello(reading: frame, versions: self.network.versions)
+            let hello = try PeerHello(reading: frame)
             let status = self.network.handleHello(hello, key: key, from: context.channel)
             let recordedKey = self.network.key(of: hello.sender)
             reply = PeerHelloReply(
-                status, version: hello.version,
+                status,
                 key: recordedKey == key.fingerprint ? nil : recordedKey)
             if status == .accepted {
                 self.sender = hello.sender
@@ -173,8 +173,7 @@ final class InboundPeerHandler: ChannelInboundHandler {
             switch error {
             case .malformed: return self.reject(.missingHello, context: context)
             case .checksumMismatch: return self.reject(.checksumMismatch, context: context)
-            case .wrongVersion:
-                reply = PeerHelloReply(.wrongVersion, version: self.network.versions.upperBound)
+            case .wrongVersion: reply = PeerHelloReply(.wrongVersion)
             }
         }
         var buffer = context.channel.allocator.buffer(capacity: 32)

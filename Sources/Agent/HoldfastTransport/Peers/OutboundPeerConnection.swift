@@ -94,7 +94,6 @@ final class OutboundPeerConnection {
 
     func start(reportingTo network: PeerNetwork) {
         self.network = network
-        self.version = network.versions.upperBound
         self.dial()
     }
 
@@ -133,7 +132,6 @@ final class OutboundPeerConnection {
             guard !self.isStanding else { return }
             _ = self.close(to: .idle)
             self.backoff = Backoff()
-            self.version = network.versions.upperBound
             network.linkIsIdle(to: self.host)
         }
     }
@@ -293,9 +291,6 @@ final class OutboundPeerConnection {
         }
     }
 
-    /// The protocol version to send in the hello.
-    private(set) var version = PeerHello.supportedVersions.upperBound
-
     /// The fingerprint of this host's key when the current connection attempt started.
     private var presentedKey: Identifier128?
     /// The key fingerprint that the peer had on record for this host when it last accepted a hello.
@@ -382,7 +377,7 @@ extension OutboundPeerConnection {
         }
         self.unverifiedAddress = nil
         guard self.addresses.recordVerified(address) else { return false }
-        var hello = network.makeHello(to: self.host, version: self.version)
+        var hello = network.makeHello(to: self.host)
         hello.fallback = self.addresses.fallback(to: address)
         var buffer = ByteBuffer()
         buffer.writeInitialFrame(hello.bytes)
@@ -399,14 +394,7 @@ extension OutboundPeerConnection {
         else { return false }
         deadline.cancel()
         guard reply.status == .accepted else {
-            if reply.status == .wrongVersion, reply.version < self.version,
-                self.network?.versions.contains(reply.version) == true
-            {
-                // Use the peer's older version in the next attempt.
-                self.version = reply.version
-            } else {
-                self.network?.linkWasRejected(reply.status, by: self.host)
-            }
+            self.network?.linkWasRejected(reply.status, by: self.host)
             return false
         }
         self.phase = .up(channel, since: .now())
@@ -443,8 +431,6 @@ extension OutboundPeerConnection {
         case .awaitingHelloReply(_, let deadline): deadline.cancel()
         case .up(_, let since):
             wasUp = true
-            // The peer may restart with a different release.
-            self.version = self.network?.versions.upperBound ?? self.version
             self.dropUnsent()
             if since + Self.minimumStableUptime <= .now() { self.backoff = Backoff() }
         case .idle, .dialing, .backingOff: break

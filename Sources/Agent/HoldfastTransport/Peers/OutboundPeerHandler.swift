@@ -26,7 +26,7 @@ final class OutboundPeerHandler: ChannelInboundHandler {
             guard let frame = try self.decoder.nextInitialFrame(limit: PeerHello.byteLimit) else {
                 return
             }
-            guard let reply = PeerHelloReply(reading: frame, to: self.link.version),
+            guard let reply = PeerHelloReply(reading: frame),
                 !self.decoder.hasPartialFrame
             else {
                 return self.reject(context: context)

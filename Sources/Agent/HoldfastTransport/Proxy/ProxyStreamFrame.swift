@@ -60,7 +60,9 @@ extension ByteBuffer {
                     1,
                     ByteBuffer(
                         bytes: Array(buffer: ByteBuffer(integer: token))
-                            + Array(buffer: ByteBuffer(integer: port)) + Array(key.text.utf8))
+                            + Array(buffer: ByteBuffer(integer: port)) + [
+                                UInt8(key.text.utf8.count)
+                            ] + Array(key.text.utf8))
                 )
             case .accepted: (2, ByteBuffer())
             case .data(let bytes): (3, bytes)
@@ -87,6 +89,9 @@ extension ByteBuffer {
 ///
 /// A data payload is returned in chunks as it arrives, to avoid copying it.
 struct ProxyStreamFrameDecoder {
+    /// The maximum size of a frame other than data, with room for the fields of a later release.
+    private static let controlFrameBytes = 1024
+
     private var buffer = ByteBuffer()
     /// The stream ID and the remaining byte count of a partially received data frame.
     private var partialData: (stream: UInt64, count: Int) = (0, 0)
@@ -116,26 +121,39 @@ struct ProxyStreamFrameDecoder {
             (self.buffer, self.partialData) = (rest, (stream, Int(count)))
             return try self.next()
         }
-        guard count <= 10 + Limits.keyBytes else { throw .tooLarge }
+        guard count <= Self.controlFrameBytes else { throw .tooLarge }
         guard var content = rest.readSlice(length: Int(count)) else { return nil }
         self.buffer = rest
-        switch (kind, count) {
-        case (1, _):
-            guard let token: Token = content.readInteger(),
-                let port: UInt16 = content.readInteger(),
-                let key = try? Key(String(buffer: content))
+        let frame = try Self.controlFrame(kind, &content)
+        if content.readableBytes > 0 {
+            var fields = ByteReader(Array(buffer: content))
+            try fields.finishWithUnknownFields()
+        }
+        return (stream, frame)
+    }
+
+    private static func controlFrame(_ kind: UInt8, _ content: inout ByteBuffer)
+        throws(WireFormatError) -> ProxyStreamFrame
+    {
+        switch kind {
+        case 1:
+            guard
+                let (token, port, length) = content.readMultipleIntegers(
+                    as: (Token, UInt16, UInt8).self),
+                let key = try? Key(content.readString(length: Int(length)) ?? "")
             else { throw .badText }
-            return (stream, .open(key, token, port: port))
-        case (2, 0): return (stream, .accepted)
-        case (4, 4): return (stream, .grantCredit(Int(content.readInteger(as: UInt32.self) ?? 0)))
-        case (5, 0): return (stream, .endOfStream)
-        case (6, 0): return (stream, .reset)
-        case (7, 4): return (stream, .releaseCredit(Int(content.readInteger(as: UInt32.self) ?? 0)))
-        case (8, 0): return (stream, .responseComplete)
-        case (9, 12):
+            return .open(key, token, port: port)
+        case 2: return .accepted
+        case 4, 7:
+            guard let count = content.readInteger(as: UInt32.self) else { throw .truncated }
+            return kind == 4 ? .grantCredit(Int(count)) : .releaseCredit(Int(count))
+        case 5: return .endOfStream
+        case 6: return .reset
+        case 8: return .responseComplete
+        case 9:
             guard let (number, processID) = content.readMultipleIntegers(as: (UInt64, Int32).self)
             else { throw .truncated }
-            return (stream, .attach(AttachSocketName(number: number), processID: processID))
+            return .attach(AttachSocketName(number: number), processID: processID)
         default: throw .unknown
         }
     }

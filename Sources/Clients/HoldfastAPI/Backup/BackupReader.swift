@@ -120,6 +120,6 @@ package struct BackupReader: Sendable {
             else { throw .unknown }
             self.isComplete = true
         }
-        try reader.finish()
+        try reader.finishWithUnknownFields()
     }
 }

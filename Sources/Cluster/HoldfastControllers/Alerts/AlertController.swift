@@ -169,8 +169,9 @@ struct AlertController: Controller {
     {
         let entry = EntryID(bucket: .alerts, key: update.key)
         let isRetired = self.retiredKeys[update.key] != nil
+        let record = cache.entries[entry]?.record
         let request = NodeRequest.write(
-            try? JSON.encode(update.state), to: entry, if: .unchanged(cache.entries[entry]?.record),
+            EntryRecord.encode(update.state, replacing: record), to: entry, if: .unchanged(record),
             keep: isRetired ? Self.retiredStateRetention : Self.stateRetention, at: now.wall)
         return .node(request, .stateWrite)
     }

@@ -44,6 +44,8 @@ package struct InvitationRecord: Hashable, Sendable {
     package var revocation: [UInt8] = []
     /// The data directory of the member that created the invitation.
     package var issuer = Identifier128(high: 0, low: 0)
+    /// The fields of a later release, which a rewrite keeps.
+    private var unknownFields = UnknownFields()
 
     package init(
         verifier: [UInt8], maxUses: Int, expiresAt: WallTime, host: HostName? = nil,
@@ -103,6 +105,7 @@ package struct InvitationRecord: Hashable, Sendable {
         }
         out.write(self.revocation)
         out.write(self.issuer)
+        out.write(self.unknownFields)
         return out.bytes
     }
 
@@ -122,7 +125,7 @@ package struct InvitationRecord: Hashable, Sendable {
         }
         self.revocation = try input.blob(limit: 32)
         self.issuer = try input.identifier()
-        try input.finish()
+        self.unknownFields = try input.finishWithUnknownFields()
     }
 }
 

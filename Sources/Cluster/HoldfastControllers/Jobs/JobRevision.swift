@@ -22,6 +22,12 @@ package struct JobRevision: Hashable, Sendable {
     package var role: JobRole
     /// Whether the definition is a one-time job that had succeeded when it was replaced.
     package var isComplete: Bool
+    /// The fields of a later release, which a rewrite keeps.
+    private var unknownFields: [JSON.Field] = []
+
+    private static let fieldNames: Set = [
+        "number", "status", "applied", "set", "job", "operator", "complete",
+    ]
 
     package init(
         number: UInt64, status: Status, applied: String, set: String? = nil, job: JSON?,
@@ -48,23 +54,30 @@ package struct JobRevision: Hashable, Sendable {
             guard case .number(let digits)? = item["number"], let number = UInt64(digits),
                 let status = text("status").flatMap(Status.init), let applied = text("applied")
             else { return nil }
-            return JobRevision(
+            var revision = JobRevision(
                 number: number, status: status, applied: applied, set: text("set"),
                 job: item["job"],
                 role: item["operator"] == nil ? .administrator : .operator,
                 isComplete: item["complete"] != nil
             )
+            if case .object(let fields) = item {
+                revision.unknownFields = fields.filter { !Self.fieldNames.contains($0.name) }
+            }
+            return revision
         }
     }
 
     static func bytes(of revisions: [JobRevision]) -> [UInt8] {
-        let items = revisions.map {
-            JSON.object(omittingNil: [
-                "number": .integer($0.number), "status": .string($0.status.rawValue),
-                "applied": .string($0.applied), "set": $0.set.map(JSON.string), "job": $0.job,
-                "operator": $0.role == .operator ? .bool(true) : nil,
-                "complete": $0.isComplete ? .bool(true) : nil,
+        let items = revisions.map { revision in
+            let known = JSON.object(omittingNil: [
+                "number": .integer(revision.number), "status": .string(revision.status.rawValue),
+                "applied": .string(revision.applied), "set": revision.set.map(JSON.string),
+                "job": revision.job,
+                "operator": revision.role == .operator ? .bool(true) : nil,
+                "complete": revision.isComplete ? .bool(true) : nil,
             ])
+            guard case .object(let fields) = known else { return known }
+            return .object(fields + revision.unknownFields)
         }
         return JSON.array(items).serialized()
     }

@@ -44,4 +44,17 @@ extension EntryRecord {
     package func decodeValue<Value: Decodable>(_ type: Value.Type) -> Value? {
         self.value.flatMap { try? JSON.decode(type, from: $0) }
     }
+
+    /// Encodes a value as a JSON object, and keeps the fields of `record`'s value that this release does not know.
+    static func encode<Value: Codable>(_ value: Value, replacing record: EntryRecord?) -> [UInt8]? {
+        guard let bytes = try? JSON.encode(value) else { return nil }
+        guard let old = record?.value,
+            let rewritten = try? JSON.encode(JSON.decode(Value.self, from: old)),
+            rewritten != old, let known = try? JSON(parsing: rewritten),
+            case .object(let oldFields)? = try? JSON(parsing: old),
+            case .object(let fields)? = try? JSON(parsing: bytes)
+        else { return bytes }
+        return JSON.object(fields + oldFields.filter { known[$0.name] == nil && $0.value != .null })
+            .serialized()
+    }
 }

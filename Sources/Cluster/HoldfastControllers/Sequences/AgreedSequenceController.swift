@@ -73,7 +73,8 @@ struct AgreedSequenceController: EntryCompareAndSwapController {
         let condition: EntryCondition = .unchanged(record)
         // A recovery raises the fence above 0, which rejects this write (R8).
         let put = EntryPut(
-            value: numbers.value, condition: condition, fence: 0, resetsFence: resumes, at: now)
+            value: EntryRecord.encode(numbers, replacing: record) ?? [], condition: condition,
+            fence: 0, resetsFence: resumes, at: now)
         return PendingCASOperation.Plan(put: put, results: results)
     }
 

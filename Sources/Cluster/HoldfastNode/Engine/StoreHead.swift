@@ -43,6 +43,8 @@ package struct StoreHead: Hashable, Sendable {
     package var ceiling: UInt64 = 0
     /// The data directories that may take over from the voter, in sorted order (V12).
     package var standbys: [AcceptorID] = []
+    /// The fields of a later release, which a rewrite keeps.
+    var unknownFields = UnknownFields()
 
     /// The latest change up to this head.
     ///
@@ -89,6 +91,7 @@ extension StoreHead {
         out.write(self.takeoverCommit)
         out.write(self.ceiling)
         out.write(list: self.standbys) { $0.write($1) }
+        out.write(self.unknownFields)
         return out.bytes
     }
 
@@ -111,7 +114,7 @@ extension StoreHead {
             standbys: try input.list(limit: Limits.listedHostCount) { (r) throws(WireFormatError) in
                 try r.identifier()
             })
-        try input.finish()
+        self.unknownFields = try input.finishWithUnknownFields()
     }
 }
 
@@ -144,6 +147,6 @@ extension RegisterRow {
         guard parts.count == 2, try input.byte() == Self.format else { throw .unknown }
         self.init(
             register: RegisterID(bucket: parts[0], key: parts[1]), accepted: try input.accepted())
-        try input.finish()
+        try input.finishWithUnknownFields()
     }
 }

@@ -64,7 +64,7 @@ extension Member {
             member.isWitness = try r.bool()
             return member
         }
-        try input.finish()
+        try input.finishWithUnknownFields()
         return members
     }
 }

@@ -5,9 +5,9 @@ import HoldfastSessions
 
 /// The versioned wire format of peer messages.
 ///
-/// Each frame contains exactly one envelope.
+/// Each frame contains exactly one envelope. Each message has a length, so that it can have trailing fields too.
 extension Envelope {
-    private static let format: UInt8 = 9
+    private static let format: UInt8 = 10
 
     package var bytes: [UInt8] {
         var out = ByteWriter(reserving: 128 + 256 * self.messages.count)
@@ -18,7 +18,7 @@ extension Envelope {
         out.write(self.commitNumber)
         out.write(self.receiverWatermark)
         out.write(self.receiver) { $0.write($1) }
-        out.write(list: self.messages) { $0.write($1) }
+        out.write(list: self.messages) { out, message in out.writeDelimited { $0.write(message) } }
         out.write(self.store) { out, report in
             out.write(report.watermark.cluster)
             out.write(report.watermark.commitNumber)
@@ -49,7 +49,10 @@ extension Envelope {
             commitNumber: try input.counter(), receiverWatermark: try input.counter(),
             receiver: try input.optional { (r) throws(WireFormatError) in try r.identifier() },
             messages: try input.list(limit: Self.messageLimit) { (r) throws(WireFormatError) in
-                try r.message()
+                var content = ByteReader(try r.raw(count: Int(try r.integer(UInt32.self))))
+                let message = try content.message()
+                try content.finishWithUnknownFields()
+                return message
             })
         self.store = try input.optional { (r) throws(WireFormatError) in
             var report = StoreReport(
@@ -69,7 +72,7 @@ extension Envelope {
             sentNanoseconds: Int64(bitPattern: try input.integer()),
             echoNanoseconds: Int64(bitPattern: try input.integer()),
             quorumMicroseconds: try input.integer())
-        try input.finish()
+        try input.finishWithUnknownFields()
         guard !self.messages.isEmpty,
             self.messages.count == 1 || self.messages.allSatisfy({ $0.sharedEnvelopeBytes != nil })
         else { throw .unknown }
@@ -299,7 +302,7 @@ extension ByteWriter {
         switch message {
         case .configuration(let configuration):
             self.write(PeerMessageTag.configuration.rawValue)
-            self.write(configuration)
+            self.write(configuration.bytes)
         case .prefetch(let attempt): self.writeHeader(.prefetch, attempt)
         case .prefetchStatus(let attempt, let isCaughtUp):
             self.writeHeader(.prefetchStatus, attempt)
@@ -510,7 +513,9 @@ extension ByteReader {
         -> PeerMessage
     {
         switch kind {
-        case .configuration: return .configuration(try self.configuration())
+        case .configuration:
+            return .configuration(
+                try ClusterConfiguration(bytes: try self.blob(limit: Limits.recordBytes)))
         case .prefetch: return .prefetch(attempt: try self.integer())
         case .prefetchStatus: return .prefetchStatus(attempt: try self.integer(), try self.bool())
         case .transferRequest:

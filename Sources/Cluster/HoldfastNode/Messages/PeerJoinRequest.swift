@@ -46,7 +46,7 @@ package struct PeerJoinRequest: Hashable, Sendable {
         self.init(
             admission: admission, leaseDuration: try input.leaseDuration(),
             cluster: try input.optional { (r) throws(WireFormatError) in try r.identifier() })
-        try input.finish()
+        try input.finishWithUnknownFields()
     }
 }
 
@@ -99,7 +99,7 @@ package enum PeerJoinResponse: Hashable, Sendable {
                     wasRemoved: try input.bool()))
         default: throw .unknown
         }
-        try input.finish()
+        try input.finishWithUnknownFields()
     }
 }
 

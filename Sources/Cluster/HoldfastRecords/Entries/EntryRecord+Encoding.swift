@@ -12,6 +12,7 @@ extension EntryRecord {
         var deletionCause: EntryDeletionCause?
         var recentRequests: [Nonce] = []
         var writers = RecentWriters()
+        var unknownFields = UnknownFields()
     }
 
     /// Nonempty bindings, with the size of their encoding.
@@ -36,7 +37,7 @@ extension EntryRecord {
                 token: self.token, version: self.version, value: self.value,
                 bindings: self.bindings, fence: self.fence, modifiedAt: self.modifiedAt,
                 deletionCause: self.deletionCause, recentRequests: self.recentRequests,
-                writers: self.writers)
+                writers: self.writers, unknownFields: self.unknownFields)
         }
         set { self = EntryRecord(newValue) }
     }
@@ -56,6 +57,7 @@ extension EntryRecord {
         out.write(fields.deletionCause) { $0.write($1.rawValue) }
         out.write(list: fields.recentRequests) { $0.write($1) }
         out.write(fields.writers)
+        out.write(fields.unknownFields)
         self.bytes = out.bytes
     }
 
@@ -85,7 +87,7 @@ extension EntryRecord {
         if try input.bool() { _ = try input.tag(EntryDeletionCause.self) }
         _ = try input.raw(count: 16 * (try input.count(limit: Self.recentRequestLimit)))
         _ = try input.raw(count: 16 * (try input.count(limit: RecentWriters.limit)))
-        try input.finish()
+        try input.finishWithUnknownFields()
         self.bytes = bytes
     }
 
@@ -113,9 +115,19 @@ extension EntryRecord {
     }
 
     var writerOffsets: StrideTo<Int> {
-        stride(
-            from: self.blob(at: self.requestRange.upperBound).lowerBound, to: self.bytes.count,
-            by: 16)
+        let range = self.writerRange
+        return stride(from: range.lowerBound, to: range.upperBound, by: 16)
+    }
+
+    /// The fields of a later release, which a rewrite keeps.
+    var unknownFields: UnknownFields {
+        var rest = ByteReader(self.bytes[self.writerRange.upperBound...])
+        return (try? rest.finishWithUnknownFields()) ?? UnknownFields()
+    }
+
+    private var writerRange: Range<Int> {
+        let list = self.blob(at: self.requestRange.upperBound)
+        return list.lowerBound..<list.lowerBound + 16 * list.count
     }
 
     private var requestRange: Range<Int> {

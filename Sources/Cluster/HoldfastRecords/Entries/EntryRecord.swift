@@ -134,7 +134,7 @@ package struct EntryRecord: Hashable, Sendable {
             Fields(
                 token: token, version: self.version + 1, value: value, bindings: bindings,
                 fence: self.fence, modifiedAt: time, deletionCause: deletionCause,
-                recentRequests: requests, writers: writers))
+                recentRequests: requests, writers: writers, unknownFields: self.unknownFields))
     }
 
     // The encoding is canonical, so equal records have equal bytes.

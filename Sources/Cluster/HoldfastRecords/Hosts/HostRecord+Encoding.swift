@@ -16,6 +16,7 @@ extension HostRecord {
         out.write(self.key) { $0.write($1) }
         out.write(list: self.formerDirectories) { $0.write($1) }
         out.write(self.isWitness)
+        out.write(self.unknownFields)
         return out.bytes
     }
 
@@ -39,6 +40,6 @@ extension HostRecord {
             try r.identifier()
         }
         self.isWitness = try input.bool()
-        try input.finish()
+        self.unknownFields = try input.finishWithUnknownFields()
     }
 }

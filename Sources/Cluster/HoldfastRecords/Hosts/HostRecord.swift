@@ -34,6 +34,8 @@ package struct HostRecord: Hashable, Sendable {
     package var drain: Drain?
     /// Whether the host only votes, and never runs a job (M18).
     package var isWitness = false
+    /// The fields of a later release, which a rewrite keeps.
+    var unknownFields = UnknownFields()
     /// The nonce of the latest change, which lets a retry detect that it already succeeded (P9).
     package var lastRequest: Nonce
     /// The data directories that previously used this host name, oldest first.

@@ -27,6 +27,7 @@ extension KeyRecord {
         out.write(self.hostFailures)
         out.writeVarint(self.definitionToken)
         out.write(self.writers)
+        out.write(self.unknownFields)
         return out.bytes
     }
 
@@ -67,7 +68,7 @@ extension KeyRecord {
         self.hostFailures = try input.hostFailures()
         self.definitionToken = try input.varint()
         self.requests = Requests(lastRequest, try input.recentWriters())
-        try input.finish()
+        self.unknownFields = try input.finishWithUnknownFields()
     }
 }
 

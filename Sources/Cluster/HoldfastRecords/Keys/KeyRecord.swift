@@ -48,12 +48,17 @@ package struct KeyRecord: Hashable, Sendable {
     /// The host that should run the job next, to which a current holder hands over the key (C9).
     package var destination: HostName? {
         get { self.directives?.destination }
-        set { self.directives = Directives(newValue, self.queuePause) }
+        set { self.directives = Directives(newValue, self.queuePause, self.unknownFields) }
     }
     /// The latest pause of the queue, which may have ended (C26).
     package var queuePause: SchedulePause? {
         get { self.directives?.queuePause }
-        set { self.directives = Directives(self.destination, newValue) }
+        set { self.directives = Directives(self.destination, newValue, self.unknownFields) }
+    }
+    /// The fields of a later release, which a rewrite keeps.
+    var unknownFields: UnknownFields {
+        get { self.directives?.unknownFields ?? UnknownFields() }
+        set { self.directives = Directives(self.destination, self.queuePause, newValue) }
     }
     @Indirect private var directives: Directives?
     /// The hosts on which the job has recently failed (C15).
@@ -67,10 +72,17 @@ package struct KeyRecord: Hashable, Sendable {
     private struct Directives: Hashable, Sendable {
         let destination: HostName?
         let queuePause: SchedulePause?
+        let unknownFields: UnknownFields
 
-        init?(_ destination: HostName?, _ queuePause: SchedulePause?) {
-            guard destination != nil || queuePause != nil else { return nil }
-            (self.destination, self.queuePause) = (destination, queuePause)
+        init?(
+            _ destination: HostName?, _ queuePause: SchedulePause?, _ unknownFields: UnknownFields
+        ) {
+            guard destination != nil || queuePause != nil || !unknownFields.isEmpty else {
+                return nil
+            }
+            (self.destination, self.queuePause, self.unknownFields) = (
+                destination, queuePause, unknownFields
+            )
         }
     }
 

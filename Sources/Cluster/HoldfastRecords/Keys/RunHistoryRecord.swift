@@ -14,6 +14,8 @@ package struct RunHistoryRecord: Hashable, Sendable {
 
     /// The outcomes of the runs, sorted by fencing token.
     package private(set) var runs: [RunOutcome] = []
+    /// The fields of a later release, which a rewrite keeps.
+    private var unknownFields = UnknownFields()
 
     package init() {}
 
@@ -49,7 +51,8 @@ package struct RunHistoryRecord: Hashable, Sendable {
             var out = ByteWriter()
             out.write(Self.version)
             out.write(list: runs) { $0.write($1) }
-            if out.bytes.count <= Limits.entryBytes { return out.bytes }
+            out.write(self.unknownFields)
+            if out.count <= Limits.entryBytes || runs.isEmpty { return out.bytes }
             runs.removeFirst(max(1, runs.count / 8))
         }
     }
@@ -60,6 +63,6 @@ package struct RunHistoryRecord: Hashable, Sendable {
         self.runs = try input.list(limit: Self.maximumRunCount) { (r) throws(WireFormatError) in
             try r.runOutcome()
         }
-        try input.finish()
+        self.unknownFields = try input.finishWithUnknownFields()
     }
 }

@@ -42,7 +42,7 @@ package struct QueuedTask: Hashable, Sendable {
     private static let attemptLimit = 10
     /// The number of consecutive host shutdowns from which the task is suspected of causing them.
     private static let suspiciousShutdownCount = 4
-    private static let format: UInt8 = 3
+    private static let format: UInt8 = 4
 
     package var phase = Phase.waiting
     /// The program and its arguments, or ``QueuePolicy/placeholderCommand`` and the arguments.
@@ -75,6 +75,8 @@ package struct QueuedTask: Hashable, Sendable {
     package var isStaged = false
     /// The dependencies whose success the dispatcher has yet to record (C28).
     package var dependencies: [TaskDependency] = []
+    /// The fields of a later release, which a rewrite keeps.
+    var unknownFields = UnknownFields()
 
     package init(
         command: [String], environment: [EnvironmentVariable] = [], directory: String? = nil,
@@ -236,6 +238,19 @@ package struct QueuedTask: Hashable, Sendable {
 
     // MARK: Encoding
 
+    private static let trailingFields: [OptionalFieldCodec<QueuedTask>] = [
+        .init(
+            1,
+            .list(
+                of: ByteCodec<TaskDependency> {
+                    $0.write($1.id.text)
+                    $0.write($1.token)
+                } read: { (r) throws(WireFormatError) in
+                    TaskDependency(id: try r.key(), token: try r.counter())
+                }, limit: TaskDependency.limit), default: [], get: { $0.dependencies },
+            set: { $0.dependencies = $1 })
+    ]
+
     package var bytes: [UInt8] {
         var out = ByteWriter()
         out.write(Self.format)
@@ -265,12 +280,8 @@ package struct QueuedTask: Hashable, Sendable {
         case .failed: out.write(UInt8(4))
         case .held: out.write(UInt8(self.isHeldByRecovery ? 16 : 5))
         }
-        // Most tasks have no dependencies, and omit the list.
-        guard !self.dependencies.isEmpty else { return out.bytes }
-        out.write(list: self.dependencies) {
-            $0.write($1.id.text)
-            $0.write($1.token)
-        }
+        out.write(trailing: Self.trailingFields, of: self)
+        out.write(self.unknownFields)
         return out.bytes
     }
 
@@ -307,14 +318,8 @@ package struct QueuedTask: Hashable, Sendable {
         case 16: (self.phase, self.isHeldByRecovery) = (.held, true)
         default: throw .unknown
         }
-        if input.remaining > 0 {
-            self.dependencies = try input.list(limit: TaskDependency.limit) {
-                (r) throws(WireFormatError) in
-                TaskDependency(id: try r.key(), token: try r.counter())
-            }
-            guard !self.dependencies.isEmpty else { throw .unknown }
-        }
-        try input.finish()
+        self = try input.read(trailing: Self.trailingFields, into: self)
+        self.unknownFields = try input.finishWithUnknownFields()
     }
 }
 

@@ -35,6 +35,8 @@ package struct PermitLog: Hashable, Sendable {
 
     /// The batches, oldest first.
     private var batches: [Batch] = []
+    /// The fields of a later release, which a rewrite keeps.
+    private var unknownFields = UnknownFields()
 
     package init() {}
 
@@ -94,6 +96,7 @@ package struct PermitLog: Hashable, Sendable {
             $0.write($1.time)
             $0.write($1.count)
         }
+        out.write(self.unknownFields)
         return out.bytes
     }
 
@@ -103,7 +106,7 @@ package struct PermitLog: Hashable, Sendable {
         self.batches = try input.list(limit: Self.batchLimit) { (r) throws(WireFormatError) in
             Batch(time: try r.wallTime(), count: try r.integer(in: RateLimit.counts))
         }
-        try input.finish()
+        self.unknownFields = try input.finishWithUnknownFields()
     }
 }
 

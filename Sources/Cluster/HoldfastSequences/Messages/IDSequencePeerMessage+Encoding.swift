@@ -85,7 +85,7 @@ extension IDSequencePeerMessage {
         } else {
             self = try Self.read(tag, try input.ballot(), &input)
         }
-        try input.finish()
+        try input.finishWithUnknownFields()
     }
 
     private static func read(

@@ -56,7 +56,7 @@ package struct StoredIDSequenceState: Sendable {
             let position = try input.number()
             self.restore(name) { $0.announcedPosition = position }
         }
-        try input.finish()
+        try input.finishWithUnknownFields()
     }
 
     private mutating func restore(

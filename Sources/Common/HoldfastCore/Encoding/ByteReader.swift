@@ -36,6 +36,9 @@ package struct ByteReader {
 
     package var remaining: Int { self.bytes.endIndex - self.position }
 
+    /// The next byte, which is not consumed.
+    var nextByte: UInt8? { self.remaining > 0 ? self.bytes[self.position] : nil }
+
     /// Checks that all input has been consumed.
     ///
     /// - Throws: `WireFormatError.trailing` if any bytes remain.

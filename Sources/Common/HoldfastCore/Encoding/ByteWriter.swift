@@ -80,6 +80,17 @@ package struct ByteWriter: Sendable {
         value.withUnsafeBytes { self.append($0) }
     }
 
+    /// Writes the length of what `body` writes, in four bytes, and then that content.
+    package mutating func writeDelimited(_ body: (inout ByteWriter) -> Void) {
+        let start = self.count
+        self.write(UInt32(0))
+        body(&self)
+        let length = UInt32(self.count - start - 4).littleEndian
+        self.buffer.withUnsafeMutableBytes {
+            $0.storeBytes(of: length, toByteOffset: start, as: UInt32.self)
+        }
+    }
+
     /// Writes bytes without a length prefix.
     package mutating func write(raw bytes: some Sequence<UInt8>) {
         Array(bytes).withUnsafeBytes { self.append($0) }

@@ -5,7 +5,8 @@
 /// value is omitted, so a record has exactly one encoding.
 ///
 /// A new field does not change the encoding of records that do not use it. An older release rejects
-/// a record that does, because ignoring a field could change the record's meaning.
+/// a record that does, because ignoring a field could change the record's meaning. Only a trailing field can be
+/// ignorable; see `UnknownFields`.
 ///
 /// Numbers and defaults are part of the format. Never change them, and never reuse a number.
 package struct OptionalFieldCodec<Record: Sendable>: Sendable {
@@ -71,13 +72,20 @@ package struct OptionalFieldCodec<Record: Sendable>: Sendable {
 extension ByteWriter {
     /// Writes the fields that are set in `record`, given a table in ascending order of number.
     package mutating func write<Record>(_ fields: [OptionalFieldCodec<Record>], of record: Record) {
+        self.write(trailing: fields, of: record)
+        self.write(UInt8(0))
+    }
+
+    /// Writes such fields at the end of a record or a message, where they need no terminator.
+    package mutating func write<Record>(
+        trailing fields: [OptionalFieldCodec<Record>], of record: Record
+    ) {
         for field in fields where field.isSet(record) {
             var value = ByteWriter()
             field.write(&value, record)
             self.write(field.number)
             self.write(value.bytes)
         }
-        self.write(UInt8(0))
     }
 }
 
@@ -89,20 +97,27 @@ extension ByteReader {
     package mutating func read<Record>(
         _ fields: [OptionalFieldCodec<Record>], into initial: Record
     ) throws(WireFormatError) -> Record {
+        let record = try self.read(trailing: fields, into: initial)
+        guard try self.byte() == 0 else { throw .unknown }
+        return record
+    }
+
+    /// Reads the fields of the table that come next, and leaves the rest to `finishWithUnknownFields`.
+    package mutating func read<Record>(
+        trailing fields: [OptionalFieldCodec<Record>], into initial: Record
+    ) throws(WireFormatError) -> Record {
         var record = initial
-        var number = try self.byte()
         for field in fields {
-            guard field.number == number else {
+            guard self.nextByte == field.number else {
                 field.reset(&record)
                 continue
             }
+            _ = try self.byte()
             var value = ByteReader(try self.raw(count: try self.count(limit: .max)))
             try field.read(&value, &record)
             try value.finish()
             guard field.isSet(record) else { throw .unknown }
-            number = try self.byte()
         }
-        guard number == 0 else { throw .unknown }
         return record
     }
 }

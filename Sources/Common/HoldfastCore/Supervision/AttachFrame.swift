@@ -76,7 +76,7 @@ package enum AttachFrame: Equatable, Sendable {
         case 5: self = .hangUp(connection: try input.integer())
         default: throw .unknown
         }
-        try input.finish()
+        try input.finishWithUnknownFields()
     }
 }
 

@@ -10,8 +10,7 @@ extension SerializedGuardState {
     private static let magic: UInt32 = 0x5347_4648
     /// The format version.
     ///
-    /// Increment it with every change to the layout, so that one release never misreads the state
-    /// of another.
+    /// A guard cannot reload the state of another version. Add a trailing field instead; see `UnknownFields`.
     package static let version: UInt32 = 16
     /// The maximum size of the encoded state in bytes.
     ///
@@ -71,7 +70,7 @@ extension SerializedGuardState {
                 throw GuardStateDecodingError.unsupportedVersion(version)
             }
             (self, machineBytes) = try reader.serializedGuardState()
-            try reader.finish()
+            try reader.finishWithUnknownFields()
         } catch let error as GuardStateDecodingError {
             throw error
         } catch let error as WireFormatError {

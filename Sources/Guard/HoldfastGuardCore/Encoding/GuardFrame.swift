@@ -6,7 +6,7 @@ import HoldfastCore
 ///
 /// The fields are in the format of `ByteWriter`. Each frame is one packet on a `SOCK_SEQPACKET`
 /// socket, so it needs no length field. Decoding never traps: it throws `GuardFrameError` for any
-/// input that the encoder could not have produced.
+/// input that no release could have produced. It skips `UnknownFields`.
 package enum GuardFrame {
     /// The protocol version.
     ///
@@ -46,7 +46,8 @@ package enum GuardFrame {
         } catch {
             throw error as? WireFormatError == .truncated ? .truncated : .invalid(.frame)
         }
-        guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
+        let rest = reader.remaining
+        guard (try? reader.finishWithUnknownFields()) != nil else { throw .trailingBytes(rest) }
         return value
     }
 }

@@ -74,6 +74,6 @@ package enum RunnerReport: Hashable, Sendable {
         case 7: self = .extendGrace(try reader.configuredDuration())
         default: throw .unknown
         }
-        try reader.finish()
+        try reader.finishWithUnknownFields()
     }
 }

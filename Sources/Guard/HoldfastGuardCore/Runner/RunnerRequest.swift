@@ -40,6 +40,6 @@ package enum RunnerRequest: Hashable, Sendable {
         case 2: self = .control(request: try reader.integer(), try ByteCodec.control.read(&reader))
         default: throw .unknown
         }
-        try reader.finish()
+        try reader.finishWithUnknownFields()
     }
 }

@@ -166,7 +166,7 @@ extension RunnerPlan {
         self.userName = try reader.text(limit: Limits.textBytes)
         self.userRuntimeDirectory = try reader.text(limit: Limits.textBytes)
         self.userStateDirectory = try reader.text(limit: Limits.textBytes)
-        try reader.finish()
+        try reader.finishWithUnknownFields()
         guard self.hasSafePaths else { throw .badText }
     }
 

@@ -1,13 +1,18 @@
 import HoldfastControllers
 import HoldfastCore
+import HoldfastNode
 import HoldfastRecords
+import HoldfastSpec
+import TestSupport
 import Testing
 
 @testable import HoldfastDaemon
 
 @Suite("Relay messages")
 struct OpaquePeerMessageTests {
-    @Test("Every kind survives a round trip, and only short sequence messages are urgent")
+    @Test(
+        "Every kind keeps its encoding and survives a round trip, and only short sequence messages are urgent"
+    )
     func roundTrips() throws {
         let key = try Key("job")
         let messages: [OpaquePeerMessage] = [
@@ -28,9 +33,38 @@ struct OpaquePeerMessageTests {
             messages.map(\.bytes.first) == [1, 2, 3, 4, 4, 4, 5, 6, 7, 7, 7, 9, 10, 10, 10, 10])
         for message in messages {
             #expect(try OpaquePeerMessage(bytes: message.bytes) == message)
+            if message != messages[1] {
+                #expect(
+                    try OpaquePeerMessage(bytes: message.bytes + LaterFields.ignorable) == message)
+            }
             #expect(OpaquePeerMessage.isSequence(message.bytes) == (message == messages[1]))
             #expect(OpaquePeerMessage.isUrgent(message.bytes) == (message == messages[1]))
         }
+        let port = PublishedPort(port: JobPort(.socket(ByteEqualString("/s"))), user: "app")
+        let prerequisites: [Prerequisite] = [
+            .user("a"), .group("b"), .account(user: nil, group: "c"), .variable("A="),
+            .directory("/d"),
+            .program("e", searchPath: "bin", directory: "/f"), .scriptProgram("/g"), .file("/h"),
+            .controller("cpu"),
+        ]
+        let others: [OpaquePeerMessage] = [
+            .log(.readLog(id: 1, key, lines: 2, follow: true)), .log(.accepted(id: 1)),
+            .log(.cancel(id: 1)),
+            .log(.chunk(id: 1, offset: 2, LogChunk([3], run: 4, lineCount: 5), isLast: true)),
+            .log(.windowUpdate(id: 1, offset: 2, window: 3, retransmit: true)),
+            .port(.list([key: port])), .port(.listenErrors([key: "in use"], omitted: 2)),
+            .prerequisites(.query(id: 1, prerequisites)),
+            .prerequisites(
+                .answer(
+                    id: 2,
+                    .init(problems: [3: .init(text: "no", isForbidden: true)], isComplete: false))),
+        ]
+        // These messages have no version of their own.
+        let envelope = Envelope(
+            cluster: nil, version: 1, acceptor: Identifier128(high: 0, low: 0), messages: [.amnesic]
+        )
+        try GoldenBytes.check(
+            "relay-messages", version: envelope.bytes[0], messages + others, \.bytes)
         let long = OpaquePeerMessage.sequence([UInt8](repeating: 0, count: 5000))
         #expect(!OpaquePeerMessage.isUrgent(long.bytes))
     }

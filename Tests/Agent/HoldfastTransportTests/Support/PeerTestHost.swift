@@ -107,7 +107,7 @@ struct PeerTestHost {
     /// The host and all its `peers` use the loopback interface.
     init(
         _ name: String, port: UInt16, incarnation: UInt64 = 1, silence: Duration = .seconds(3600),
-        key: TestHostKey = .key, versions: ClosedRange<UInt16>? = nil,
+        key: TestHostKey = .key,
         peers: [(String, UInt16)]
     ) async throws {
         let local = try HostName(name)
@@ -119,7 +119,7 @@ struct PeerTestHost {
             let network = PeerNetwork(
                 localHost: local, incarnation: incarnation, directoryID: Self.directory,
                 listenAddress: listen,
-                silenceTimeout: silence, security: security, versions: versions, loop: loop,
+                silenceTimeout: silence, security: security, loop: loop,
                 delegate: recorder)
             network.set(peers: others)
             return NIOLoopBound(network, eventLoop: loop)

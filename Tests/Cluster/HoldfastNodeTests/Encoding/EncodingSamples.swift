@@ -285,7 +285,13 @@ enum EncodingSamples {
                 BallotScanEntry.Status.allCases.map {
                     BallotScanEntry(register: register, ballot: accepted.ballot, status: $0)
                 }, isLast: false),
-            .breakLock(key, 30),
+            .breakLock(key, 30), .amnesic, .offer(key, accepted, waited: .seconds(1)),
+            .offer(
+                key, accepted, waited: .zero, share: ClaimShare(rank: 1, services: 2, instances: 3)),
+            .syncRequest(
+                attempt: 34, allRecords: true, after: LearnerCursor(bucket: 5, last: register)),
+            .syncResponse(
+                attempt: 35, [RegisterRow(register: register, accepted: accepted)], next: nil),
         ]
 
     private static let versionMessages: [PeerMessage] =

@@ -1,9 +1,11 @@
 import HoldfastCore
-import HoldfastNode
 import HoldfastPaxos
 import HoldfastRecords
 import HoldfastSessions
+import TestSupport
 import Testing
+
+@testable import HoldfastNode
 
 @Suite("Binary encoding of peer messages")
 struct EnvelopeEncodingTests {
@@ -32,6 +34,60 @@ struct EnvelopeEncodingTests {
                 return
             }
         }
+    }
+
+    @Test(
+        "The unknown fields of an envelope and of its message are skipped",
+        arguments: EncodingSamples.envelopes)
+    func skipsUnknownFields(envelope: Envelope) {
+        #expect(Self.decode(envelope.bytes + LaterFields.ignorable) == .success(envelope))
+        #expect(Self.decode(envelope.bytes + LaterFields.required) == .failure(.unknown))
+        let content = Self.content(of: envelope.messages[0])
+        #expect(
+            (try? Self.decode(message: content + LaterFields.ignorable).get())?.messages
+                == envelope.messages)
+        #expect(Self.decode(message: content + LaterFields.required) == .failure(.unknown))
+    }
+
+    @Test("Every kind of message has a sample, whose encoding is unchanged")
+    func goldenBytes() throws {
+        let kinds = (0...UInt8.max).filter { Self.decode(message: [$0]) != .failure(.unknown) }
+        #expect(
+            Set(kinds).subtracting(EncodingSamples.messages.map { Self.content(of: $0)[0] }) == [])
+        let version = Self.frame(of: .amnesic)[0]
+        try GoldenBytes.check(
+            "peer-messages", version: version, EncodingSamples.messages, Self.content)
+        var full = try #require(EncodingSamples.envelopes.first { $0.store != nil })
+        (full.version, full.commitNumber, full.cluster, full.receiver) = (
+            3, 4, EncodingSamples.nonce, Nonce(high: 1, low: 2)
+        )
+        (full.timing.sentNanoseconds, full.timing.echoNanoseconds) = (5, 6)
+        full.timing.quorumMicroseconds = 7
+        try GoldenBytes.check(
+            "envelope", version: version,
+            lines: [
+                GoldenBytes.line("minimal", Self.frame(of: .amnesic)),
+                GoldenBytes.line("full", full.bytes),
+            ])
+    }
+
+    /// The bytes of a minimal envelope before the length of its message, and after the message.
+    private static let (headerBytes, trailerBytes) = (44, 21)
+
+    private static func frame(of message: PeerMessage) -> [UInt8] {
+        Envelope(cluster: nil, version: 1, acceptor: EncodingSamples.nonce, messages: [message])
+            .bytes
+    }
+
+    private static func content(of message: PeerMessage) -> [UInt8] {
+        Array(Self.frame(of: message).dropFirst(Self.headerBytes + 4).dropLast(Self.trailerBytes))
+    }
+
+    private static func decode(message content: [UInt8]) -> Result<Envelope, WireFormatError> {
+        var (out, frame) = (ByteWriter(), Self.frame(of: .amnesic))
+        out.writeDelimited { $0.write(raw: content) }
+        frame.replaceSubrange(Self.headerBytes..<frame.count - Self.trailerBytes, with: out.bytes)
+        return Self.decode(frame)
     }
 
     @Test("A frame with a trailing byte is rejected", arguments: EncodingSamples.envelopes)
@@ -84,10 +140,10 @@ struct EnvelopeEncodingTests {
         bytes[0] = 1
         #expect(Self.decode(bytes) == .failure(.unknown))
         // The message kind follows the format version, the absent cluster ID, the configuration
-        // version, the acceptor ID, two commit numbers, the absent receiver and the count.
+        // version, the acceptor ID, two commit numbers, the absent receiver, the count and the length.
         for kind in [UInt8(0), 28, 255] {
             bytes = EncodingSamples.envelopes[1].bytes
-            bytes[44] = kind
+            bytes[48] = kind
             #expect(Self.decode(bytes) == .failure(.unknown))
         }
     }

@@ -1,6 +1,7 @@
 import HoldfastCore
 import HoldfastNode
 import HoldfastPaxos
+import TestSupport
 import Testing
 
 @Suite("Binary encoding of join requests and responses")
@@ -28,6 +29,14 @@ struct JoinEncodingTests {
                 ])),
         .refused(JoinRefusal(reason: "it rains", hint: "wait", exitStatus: 75)),
     ]
+
+    @Test("The encoding of join messages is unchanged")
+    func goldenBytes() throws {
+        try GoldenBytes.check(
+            "join-request", version: Self.requests[0].bytes[0], Self.requests, \.bytes)
+        try GoldenBytes.check(
+            "join-response", version: Self.responses[0].bytes[0], Self.responses, \.bytes)
+    }
 
     @Test("Join messages survive a round trip, and are rejected if truncated or extended")
     func roundTrip() throws {
