@@ -58,15 +58,15 @@ public struct EngineDocument: Codable, Hashable, Sendable {
 }
 
 /// The response to `GET /v1/engine/check`.
-public struct EngineCheckDocument: Codable, Hashable, Sendable {
+package struct EngineCheckDocument: Codable, Hashable, Sendable {
     /// The result of one check.
-    public struct Finding: Codable, Hashable, Sendable {
+    package struct Finding: Codable, Hashable, Sendable {
         /// `ok`, `warn`, or `fail` if no cluster can be created.
-        public var state: String
+        package var state: String
         /// The description of the finding.
-        public var text: String
+        package var text: String
         /// What to do about a warning or a failure.
-        public var hint: String?
+        package var hint: String?
 
         package init(state: String, text: String, hint: String? = nil) {
             self.state = state
@@ -78,7 +78,7 @@ public struct EngineCheckDocument: Codable, Hashable, Sendable {
     /// The findings.
     ///
     /// There are none if the host configuration names no external store.
-    public var findings: [Finding]
+    package var findings: [Finding]
 
     package init(findings: [Finding]) { self.findings = findings }
 }

@@ -1,11 +1,11 @@
 /// The response to `GET /v1/alerts`.
-public struct AlertList: Codable, Hashable, Sendable {
+package struct AlertList: Codable, Hashable, Sendable {
     /// The unresolved alerts, sorted by key.
-    public var alerts: [AlertDocument]
+    package var alerts: [AlertDocument]
     /// The silences that are in effect, sorted by key.
-    public var silences: [SilenceDocument]
+    package var silences: [SilenceDocument]
     /// The alert commands that have failed and have not succeeded since, sorted by key.
-    public var undelivered: [AlertDeliveryDocument]
+    package var undelivered: [AlertDeliveryDocument]
 
     package init(
         alerts: [AlertDocument] = [], silences: [SilenceDocument] = [],
@@ -16,9 +16,9 @@ public struct AlertList: Codable, Hashable, Sendable {
 }
 
 /// An unresolved problem of a job, a queue or the cluster that has alert commands.
-public struct AlertDocument: Codable, Hashable, Sendable {
+package struct AlertDocument: Codable, Hashable, Sendable {
     /// Whether the problem was reported, or why it was not.
-    public enum State: String, Codable, Hashable, Sendable, CaseIterable {
+    package enum State: String, Codable, Hashable, Sendable, CaseIterable {
         /// The problem has not lasted long enough to be reported, or waits for the rate limit.
         case pending
         /// The problem was reported, and its recovery was not.
@@ -32,13 +32,13 @@ public struct AlertDocument: Codable, Hashable, Sendable {
     }
 
     /// The name of the job or queue, or a cluster problem such as `.cluster/host-down/h2`.
-    public var key: String
+    package var key: String
     /// Whether the problem was reported, or why it was not.
-    public var state: State
+    package var state: State
     /// A description of the problem.
-    public var reason: String
+    package var reason: String
     /// The time of the latest alert about the problem, in RFC 3339 format.
-    public var reported: String?
+    package var reported: String?
 
     package init(key: String, state: State, reason: String, reported: String?) {
         (self.key, self.state, self.reason, self.reported) = (key, state, reason, reported)
@@ -46,15 +46,15 @@ public struct AlertDocument: Codable, Hashable, Sendable {
 }
 
 /// The silence of a job, a queue or cluster alerts.
-public struct SilenceDocument: Codable, Hashable, Sendable {
+package struct SilenceDocument: Codable, Hashable, Sendable {
     /// The name of the job or queue, `.cluster`, or one cluster problem.
-    public var key: String
+    package var key: String
     /// The end of the silence, in RFC 3339 format.
     ///
     /// It is absent if the key is not silenced.
-    public var until: String?
+    package var until: String?
     /// The reason for the silence.
-    public var note: String?
+    package var note: String?
 
     package init(key: String, until: String? = nil, note: String? = nil) {
         (self.key, self.until, self.note) = (key, until, note)
@@ -62,15 +62,15 @@ public struct SilenceDocument: Codable, Hashable, Sendable {
 }
 
 /// An alert whose command has failed.
-public struct AlertDeliveryDocument: Codable, Hashable, Sendable {
+package struct AlertDeliveryDocument: Codable, Hashable, Sendable {
     /// The key of the job that runs the alert command.
-    public var key: String
+    package var key: String
     /// The subject of the alert, such as `FAILED: billing`.
-    public var subject: String
+    package var subject: String
     /// Whether the command will be tried again automatically.
-    public var retrying: Bool
+    package var retrying: Bool
     /// The outcome of the latest attempt.
-    public var last: RunDocument
+    package var last: RunDocument
 
     package init(key: String, subject: String, retrying: Bool, last: RunDocument) {
         (self.key, self.subject, self.retrying, self.last) = (key, subject, retrying, last)
@@ -81,5 +81,5 @@ extension AlertDocument.State {
     /// Decodes a state, and maps one that a later version added to ``unknown``.
     ///
     /// - Throws: `DecodingError` if the value is not a string.
-    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
+    package init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
 }

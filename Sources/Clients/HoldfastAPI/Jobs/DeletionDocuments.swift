@@ -1,20 +1,20 @@
 internal import HoldfastJSON
 
 /// The body of `POST /v1/delete`.
-public struct BulkJobDeletionRequest: Codable, Hashable, Sendable {
+package struct BulkJobDeletionRequest: Codable, Hashable, Sendable {
     /// The keys of the jobs to delete, 0 to 10,000 elements without duplicates.
-    public var keys: [String]
+    package var keys: [String]
     /// The revision that each job must have to be deleted, in the order of `keys`.
     ///
     /// If it is absent, the jobs are deleted whatever their revisions are.
-    public var ifRevisions: [UInt64]?
+    package var ifRevisions: [UInt64]?
     /// Whether a queue is deleted only if a quorum confirms that all of its tasks are done.
     ///
     /// It requires `if_revisions`.
-    public var ifIdle: Bool?
+    package var ifIdle: Bool?
 
     /// Creates a request that deletes the jobs with these keys.
-    public init(keys: [String], ifRevisions: [UInt64]? = nil, ifIdle: Bool? = nil) {
+    package init(keys: [String], ifRevisions: [UInt64]? = nil, ifIdle: Bool? = nil) {
         self.ifIdle = ifIdle
         self.keys = keys
         self.ifRevisions = ifRevisions

@@ -1,9 +1,9 @@
 /// The response to a request that freezes a run or ends its freeze.
-public struct FreezeDocument: Codable, Hashable, Sendable {
+package struct FreezeDocument: Codable, Hashable, Sendable {
     /// The CPU time in seconds that the frozen run has used since its launch, if known.
     ///
     /// The values for the start and the end of a freeze are equal if the run did not execute.
-    public var cpuSeconds: Double?
+    package var cpuSeconds: Double?
 
     package init(cpuSeconds: Double?) { self.cpuSeconds = cpuSeconds }
 

@@ -291,13 +291,13 @@ extension KeyDocument {
 }
 
 /// The response to `GET /v1/keys`, sorted by key.
-public struct KeyList: Codable, Sendable {
+package struct KeyList: Codable, Sendable {
     /// The jobs, locks and queues on this page.
-    public var keys: [KeyDocument]
+    package var keys: [KeyDocument]
     /// The value to pass as `after` to get the next page.
     ///
     /// It is absent on the last page.
-    public var next: String?
+    package var next: String?
 
     package init(keys: [KeyDocument], next: String? = nil) {
         self.keys = keys

@@ -118,9 +118,9 @@ public struct AcquireLockRequest: Codable, Hashable, Sendable {
 }
 
 /// A status update for a lock request, sent as one line of the response stream.
-public struct LockDocument: Codable, Hashable, Sendable {
+package struct LockDocument: Codable, Hashable, Sendable {
     /// The state of a lock request.
-    public enum State: String, Codable, Hashable, Sendable, CaseIterable {
+    package enum State: String, Codable, Hashable, Sendable, CaseIterable {
         /// The request is waiting, and `ahead` is the number of earlier waiters.
         case queued
         /// The lock is held.
@@ -157,30 +157,30 @@ public struct LockDocument: Codable, Hashable, Sendable {
     }
 
     /// The name of the lock.
-    public var key: String
+    package var key: String
     /// The state of the request.
-    public var state: State
+    package var state: State
     /// The number of earlier waiters, in the state `queued`.
-    public var ahead: Int?
+    package var ahead: Int?
     /// The current holders and waiters of the lock.
-    public var lock: LockStateDocument?
+    package var lock: LockStateDocument?
     /// The fencing token of the grant.
-    public var token: UInt64?
+    package var token: UInt64?
     /// The ID of the grant, used in later requests to confirm, resume or release the lock.
-    public var id: String?
+    package var id: String?
     /// The mechanism that tracks the holder's processes: `cgroup`, or the weaker `group` if cgroups
     /// are unavailable.
     ///
     /// It is absent for `on_lost: notify`.
-    public var containment: String?
+    package var containment: String?
     /// The ID of the process that holds the lock.
-    public var pid: Int32?
+    package var pid: Int32?
     /// When the holder must stop its work, unless `renewed` arrives first.
     ///
     /// It is in seconds on the holder's `CLOCK_BOOTTIME`, so an update that is read late extends nothing.
-    public var validUntil: Double?
+    package var validUntil: Double?
     /// The reason for the state `refused`, `expiring` or `lost`.
-    public var error: ErrorDocument?
+    package var error: ErrorDocument?
 
     package init(
         key: String, state: State, ahead: Int? = nil, lock: LockStateDocument? = nil,
@@ -269,5 +269,5 @@ extension LockDocument.State {
     /// Decodes a state, and maps one that a later version added to ``unknown``.
     ///
     /// - Throws: `DecodingError` if the value is not a string.
-    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
+    package init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
 }

@@ -174,18 +174,18 @@ public struct EntryWriteOutcome: Codable, Hashable, Sendable {
 }
 
 /// The body of `PUT /v1/kv/BUCKET/KEY`.
-public struct EntryPutRequest: Codable, Hashable, Sendable {
+package struct EntryPutRequest: Codable, Hashable, Sendable {
     /// The conditions under which an entry is deleted automatically.
-    public struct Binding: Codable, Hashable, Sendable {
+    package struct Binding: Codable, Hashable, Sendable {
         /// The ID of a local process whose exit deletes the entry.
-        public var pid: Int32?
+        package var pid: Int32?
         /// The name of a host whose failure deletes the entry.
-        public var host: String?
+        package var host: String?
         /// The key of a job or lock; the entry is deleted when its current run or grant ends.
-        public var key: String?
+        package var key: String?
 
         /// Creates a binding that ends when any of the given conditions ends.
-        public init(pid: Int32? = nil, host: String? = nil, key: String? = nil) {
+        package init(pid: Int32? = nil, host: String? = nil, key: String? = nil) {
             self.pid = pid
             self.host = host
             self.key = key
@@ -199,27 +199,27 @@ public struct EntryPutRequest: Codable, Hashable, Sendable {
     /// The value as a string of 0 to 65,536 bytes.
     ///
     /// Exactly one of `text` and `base64` must be set.
-    public var text: String?
+    package var text: String?
     /// The value in padded Base64, which can represent any bytes, up to 64 KiB when decoded.
-    public var base64: String?
+    package var base64: String?
     /// Whether to overwrite an existing value.
-    public var replace: Bool?
+    package var replace: Bool?
     /// The token that the existing value must have for the write to succeed (compare-and-swap).
-    public var ifToken: UInt64?
+    package var ifToken: UInt64?
     /// The writer's fencing token.
     ///
     /// The write is refused if an earlier write presented a higher one.
-    public var fence: UInt64?
+    package var fence: UInt64?
     /// Whether `fence` replaces the entry's stored fencing token even if the stored one is higher,
     /// for example after a recovery.
-    public var resetFence: Bool?
+    package var resetFence: Bool?
     /// The conditions under which the entry is deleted automatically.
-    public var binding: Binding?
+    package var binding: Binding?
     /// The time to live of the entry, in seconds.
-    public var until: Double?
+    package var until: Double?
 
     /// Creates a request that writes either `text` or `base64`.
-    public init(
+    package init(
         text: String? = nil, base64: String? = nil, replace: Bool? = nil, ifToken: UInt64? = nil,
         fence: UInt64? = nil, binding: Binding? = nil, until: Double? = nil
     ) {
@@ -250,13 +250,13 @@ public struct EntryPutRequest: Codable, Hashable, Sendable {
 }
 
 /// The response to `GET /v1/kv`, which lists the non-empty buckets in the responding host's cache.
-public struct BucketList: Codable, Hashable, Sendable {
+package struct BucketList: Codable, Hashable, Sendable {
     /// A namespace in the key-value store that contains at least one entry.
-    public struct Bucket: Codable, Hashable, Sendable {
+    package struct Bucket: Codable, Hashable, Sendable {
         /// The name of the bucket.
-        public var bucket: String
+        package var bucket: String
         /// The number of entries in the bucket.
-        public var entries: Int
+        package var entries: Int
 
         package init(bucket: String, entries: Int) {
             self.bucket = bucket
@@ -265,9 +265,9 @@ public struct BucketList: Codable, Hashable, Sendable {
     }
 
     /// The buckets, sorted by name.
-    public var buckets: [Bucket]
+    package var buckets: [Bucket]
     /// The source of the list, which is always `cached`.
-    public var basis = EntryDocument.Basis.cached
+    package var basis = EntryDocument.Basis.cached
 
     package init(buckets: [Bucket]) {
         self.buckets = buckets
@@ -275,15 +275,15 @@ public struct BucketList: Codable, Hashable, Sendable {
 }
 
 /// The response to `GET /v1/kv/BUCKET`, which lists cached entries without their values.
-public struct EntryList: Codable, Hashable, Sendable {
+package struct EntryList: Codable, Hashable, Sendable {
     /// The entries on this page, sorted by key.
-    public var entries: [EntryDocument]
+    package var entries: [EntryDocument]
     /// The source of the list, which is always `cached`.
-    public var basis = EntryDocument.Basis.cached
+    package var basis = EntryDocument.Basis.cached
     /// The value to pass as `after` to get the next page.
     ///
     /// It is absent on the last page.
-    public var next: String?
+    package var next: String?
 
     package init(entries: [EntryDocument], next: String? = nil) {
         self.entries = entries

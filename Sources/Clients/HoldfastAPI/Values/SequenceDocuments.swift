@@ -1,9 +1,9 @@
 /// An inclusive range of consecutive sequence numbers.
-public struct SequenceNumberRange: Codable, Hashable, Sendable {
+package struct SequenceNumberRange: Codable, Hashable, Sendable {
     /// The lowest number in the range.
-    public var first: UInt64
+    package var first: UInt64
     /// The highest number in the range.
-    public var last: UInt64
+    package var last: UInt64
 
     package init(_ numbers: ClosedRange<UInt64>) {
         self.first = numbers.lowerBound
@@ -12,13 +12,13 @@ public struct SequenceNumberRange: Codable, Hashable, Sendable {
 }
 
 /// The response to `POST /v1/sequences/NAME/next`, which contains the allocated numbers.
-public struct AllocatedNumbersDocument: Codable, Hashable, Sendable {
+package struct AllocatedNumbersDocument: Codable, Hashable, Sendable {
     /// The name of the sequence.
-    public var sequence: String
+    package var sequence: String
     /// The allocated numbers in ascending order.
     ///
     /// There are several ranges if other hosts own numbers between them.
-    public var ranges: [SequenceNumberRange]
+    package var ranges: [SequenceNumberRange]
 
     package init(sequence: String, numbers: [ClosedRange<UInt64>]) {
         self.sequence = sequence
@@ -170,13 +170,13 @@ public struct IDSequenceList: Codable, Hashable, Sendable {
 }
 
 /// The response to `POST /v1/sequences/NAME/acknowledge`.
-public struct RenumberingAckDocument: Codable, Hashable, Sendable {
+package struct RenumberingAckDocument: Codable, Hashable, Sendable {
     /// The name of the sequence.
-    public var sequence: String
+    package var sequence: String
     /// The index of the last acknowledged renumbering.
     ///
     /// Renumberings up to this index are not delivered again.
-    public var through: UInt64
+    package var through: UInt64
 
     package init(sequence: String, through: UInt64) {
         self.sequence = sequence
