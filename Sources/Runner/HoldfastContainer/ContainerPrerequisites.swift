@@ -6,7 +6,8 @@ enum ContainerPrerequisites {
     static func check(_ options: ContainerOptions) throws(ContainerError) {
         guard Processes.cgroup(of: getpid())?.split(separator: "/").dropLast().last == "runs" else {
             throw ContainerError(
-                "containers need a guard that keeps jobs in cgroups; see 'holdfast status'")
+                "containers need a guard that keeps jobs in cgroups; see 'holdfast status --verbose'"
+            )
         }
         for program in ["podman", "crun"] + (options.hasPrivateNetwork ? ["slirp4netns"] : []) {
             try Self.require(program, from: program)

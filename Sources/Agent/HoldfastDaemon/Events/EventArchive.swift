@@ -69,7 +69,8 @@ package final class EventArchive: Sendable {
                 // the last step.
                 guard !line.lexicographicallyPrecedes(from),
                     key == nil || Self.fields(line)?[5] == key,
-                    let event = Self.decode(line), event.index < index
+                    let event = Self.decode(line), event.index < index,
+                    key != nil || !event.isAlertDelivery
                 else { continue }
                 found.append(event)
                 index = event.index

@@ -113,7 +113,8 @@ package final class EventLog {
                 entry.at >= query.from ?? entry.at, entry.index < query.before ?? .max,
                 Category(entry.event.kind).isSelected(by: query), isIncluded(entry.event)
             else { continue }
-            found.append(entry.document)
+            let event = entry.document
+            if query.key != nil || !event.isAlertDelivery { found.append(event) }
         }
         return found.reversed()
     }

@@ -1,6 +1,7 @@
 package import HoldfastAPI
 import HoldfastCore
 package import HoldfastNode
+import HoldfastPaxos
 
 /// Formats the summary lines of `holdfast status`.
 package enum StatusFormatter {
@@ -11,12 +12,13 @@ package enum StatusFormatter {
     ///   - jobs: The number of jobs in each state.
     ///   - problems: The problems that `HostDiagnosis` found.
     ///   - isLocalOnly: Whether only the jobs of this host were counted.
-    /// - Returns: One line, which starts with "quorum:" only if there is no problem.
+    /// - Returns: One line, which starts with "quorum:" or "STORE is available" only if there is no problem.
     package static func summary(
         _ status: NodeStatus, _ jobs: StatusDocument.JobCounts,
         problems: [ClusterProblemDocument] = [],
         isLocalOnly: Bool = false
     ) -> String {
+        let store = status.configuration.flatMap { $0.engine == .builtin ? nil : $0.engine }
         let voters = "\(status.quorum.reachable) of \(status.quorum.total)"
         if let first = problems.first, first.kind == .splitBrain || first.kind == .removed {
             return first.text
@@ -39,10 +41,11 @@ package enum StatusFormatter {
                 + "nothing can start or change"
         }
         guard status.quorum.isAvailable else {
-            return "no quorum: \(voters); \(Self.localJobsSummary(status))"
+            return
+                "no quorum: \(store == nil ? voters : "the voter is unavailable"); \(Self.localJobsSummary(status))"
         }
         var parts = [
-            "quorum: \(voters)",
+            store.map { "\($0) is available" } ?? "quorum: \(voters)",
             "\(Self.count(jobs.running, "job")) running" + (isLocalOnly ? " here" : ""),
         ]
         if !problems.isEmpty {

@@ -33,6 +33,13 @@ package enum ReservedKeyPrefixes {
     }
 }
 
+extension EventDocument {
+    /// Whether the event is a step of the job that delivers an alert, which is shown only for that job's key.
+    package var isAlertDelivery: Bool {
+        self.key.map(ReservedKeyPrefixes.isAlertDelivery) == true && !self.kind.hasPrefix("audit")
+    }
+}
+
 extension KeyDocument {
     /// Whether the key is the `cluster_alerts` section of a jobs file, which runs no process.
     package var isClusterAlerts: Bool { ClusterAlerts.owns(self.key) && self.lock == nil }

@@ -12,8 +12,8 @@ struct RevisionsCommand: ParsableCommand {
         abstract: "List the revisions of a job, and how each one ran.",
         discussion: """
             A revision is 'good' if it has run well at least once, 'failed' if it has only \
-            failed, and 'untested' otherwise. CHANGES names the fields that differ from the row \
-            above. A definition that is applied again moves to the end and gets a new number.
+            failed, and 'untested' otherwise. CHANGES has the old and the new value of each field that \
+            differs from the revision above. A definition that is applied again moves to the end and gets a new number.
 
             Ten earlier revisions are kept, and the last good one is always among them. The \
             revisions of a deleted job are kept for 30 days.
@@ -52,16 +52,21 @@ struct RevisionsCommand: ParsableCommand {
         var previous: JobSpec?
         for revision in list.revisions.reversed() {
             let spec = try? revision.job?.spec(of: self.key)
-            var changes = revision.job == nil ? "(too large to keep)" : ""
+            var changes = revision.job == nil ? ["(too large to keep)"] : []
             if let previous, let spec {
-                changes = JobDifference(from: previous, to: spec).fields.map(\.name)
-                    .joined(separator: ", ")
+                changes = JobDifference(
+                    from: previous, to: spec, hidesEnvironment: !self.environment.showEnv
+                )
+                .fields.map(Self.describe)
             }
             table.add([
                 .init("\(revision.revision)" + (revision.current ? " (current)" : "")),
                 .init(revision.status.rawValue, revision.status.color),
-                .init(Formatting.localizingTimes(revision.applied)), .init(changes),
+                .init(Formatting.localizingTimes(revision.applied)), .init(changes.first ?? ""),
             ])
+            for change in changes.dropFirst() {
+                table.add([.init(""), .init(""), .init(""), .init(change)])
+            }
             previous = spec
         }
         Output.lines(of: &table)
@@ -69,6 +74,24 @@ struct RevisionsCommand: ParsableCommand {
             Output.line("set: \(TerminalSanitizer.sanitize(set))")
         }
         if list.current == nil { Output.error("holdfast: the job was deleted") }
+    }
+
+    /// Returns a text such as `command: [a] → [b]`, without the lines that both values have.
+    private static func describe(_ field: JobDifference.Field) -> String {
+        func lines(_ text: String?) -> [Substring] {
+            (text ?? "").dropFirst(field.name.count + 1).split(separator: "\n").map {
+                $0.drop { $0 == " " }
+            }
+        }
+        let (old, new) = (lines(field.old), lines(field.new))
+        let common = Set(old).intersection(new)
+        // Hidden values and a new order of lines leave no difference.
+        let omitted = Set(old) == Set(new) ? [] : common
+        func text(_ lines: [Substring]) -> String {
+            let rest = lines.filter { !omitted.contains($0) }
+            return rest.isEmpty ? "(unset)" : rest.joined(separator: ", ")
+        }
+        return TerminalSanitizer.sanitize("\(field.name): \(text(old)) → \(text(new))")
     }
 }
 

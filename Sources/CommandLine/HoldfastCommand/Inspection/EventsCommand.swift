@@ -11,7 +11,8 @@ struct EventsCommand: ParsableCommand {
         abstract: "Show events for jobs, locks and hosts.",
         discussion: """
             The events are those that the queried host received while its agent was running. Each \
-            host keeps 16 MB (about 150,000 events) in the files 'events*' next to the logs.
+            host keeps 16 MB (about 150,000 events) in the files 'events*' next to the logs. \
+            The events of a job that delivers an alert are shown only if you name that job.
 
             The audit trail names the user of every change, task and backup. It has its own \
             files, 'audit*', so other events cannot displace it.
@@ -94,7 +95,9 @@ struct EventsCommand: ParsableCommand {
         let (key, isAuditOnly) = (self.key?.text, self.audit)
         try client.follow(EndpointRequest(.followEvents).with(.sinceIndex, list.index ?? 0)) {
             event in
-            if key == nil || event.key == key, !isAuditOnly || event.kind.hasPrefix("audit") {
+            if key == nil ? !event.isAlertDelivery : event.key == key,
+                !isAuditOnly || event.kind.hasPrefix("audit")
+            {
                 printEvent(event)
             }
         }

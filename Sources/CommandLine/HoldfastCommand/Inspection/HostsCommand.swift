@@ -78,7 +78,7 @@ struct HostsCommand: ParsableCommand {
             notes.append("removed " + (host.removedAt.map(Formatting.localizingTimes) ?? ""))
         }
         if host.isWitness == true { notes.append("witness") }
-        if host.isReplica == true { notes.append("replica") }
+        if host.isReplica == true, host.isStandby != true { notes.append("replica") }
         if host.isDrained == true {
             let until = host.drainedUntil.map { " until \(Formatting.localizingTimes($0))" } ?? ""
             notes.append("draining\(until)")

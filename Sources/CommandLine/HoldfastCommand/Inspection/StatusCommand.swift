@@ -28,6 +28,11 @@ struct StatusCommand: ParsableCommand {
               holdfast status --json
             """)
 
+    @Flag(
+        name: .shortAndLong,
+        help: "Also show this host's socket, address, lease, containment, guard and users.")
+    var verbose = false
+
     @Flag(help: "Print the status as JSON.")
     var json = false
 
@@ -39,7 +44,8 @@ struct StatusCommand: ParsableCommand {
         if self.json {
             try Output.json(status)
         } else {
-            Self.lines(status, at: client.address, .standardOutput).forEach(Output.wrappedLine)
+            let details = self.verbose ? Self.details(status, at: client.address) : []
+            Self.lines(status, details: details, .standardOutput).forEach(Output.wrappedLine)
         }
         guard status.quorum.ok, status.loading != true else {
             throw ExitCode(ExitStatusCode.unavailable.rawValue)
@@ -47,35 +53,41 @@ struct StatusCommand: ParsableCommand {
         guard status.problems.isEmpty else { throw ExitCode(ExitStatusCode.negative.rawValue) }
     }
 
-    static func lines(
-        _ status: StatusDocument, at socket: String, _ style: TerminalStyle
-    ) -> [String] {
-        let quorum = status.quorum
-        let lease =
+    private static func details(_ status: StatusDocument, at socket: String) -> [(String, String)] {
+        let left =
             status.session.leaseRemainingSeconds.map { ", \(Formatting.duration($0)) left" } ?? ""
-        let id = status.clusterID.map { " (\($0.prefix(8)))" } ?? ""
-        var rows = [
-            ("cluster", status.cluster.isEmpty ? "none" : status.cluster + id),
-            ("host", "\(status.host), version \(status.version)"),
-            ("socket", socket), ("quorum", Self.describeQuorum(status)),
-            ("voter", Self.describeVoterState(status.voterState)),
-            (
-                "lease",
-                status.cluster.isEmpty
-                    ? "none" : "number \(status.session.epoch), \(status.session.state)\(lease)"
-            ),
+        let lease = "number \(status.session.epoch), \(status.session.state)\(left)"
+        let rows: [(String, String?)] = [
+            ("socket", socket), ("address", status.address),
+            ("lease", status.cluster.isEmpty ? "none" : lease),
+            ("replica", status.engine == nil ? status.replica : nil),
             ("containment", status.containment),
+            ("guard", status.guardPrivileges), ("users", status.users),
         ]
-        if let engine = status.engine { rows.insert(("engine", engine.summary), at: 3) }
-        if let address = status.address { rows.append(("address", address)) }
-        if let replica = status.replica { rows.append(("replica", replica)) }
-        if let capabilities = status.guardPrivileges { rows.append(("guard", capabilities)) }
-        rows += [("users", status.users), ("jobs", Self.describeJobs(status.jobs))]
+        return rows.compactMap { name, value in value.map { (name, $0) } }
+    }
+
+    private static func lines(
+        _ status: StatusDocument, details: [(String, String)], _ style: TerminalStyle
+    ) -> [String] {
+        let id = status.clusterID.map { " (\($0.prefix(8)))" } ?? ""
+        var rows = status.problems.flatMap { [("problem", $0.text), ("hint", $0.hint)] }
         rows += status.missing.map { ("missing", $0.text) }
         rows += status.warnings.map { ("warning", $0) }
         rows += status.prerequisites?.rows(seeAll: "holdfast status --json") ?? []
-        rows += status.problems.flatMap { [("problem", $0.text), ("hint", $0.hint)] }
-        let isHealthy = quorum.ok && status.problems.isEmpty
+        rows += [
+            ("jobs", Self.describeJobs(status.jobs)),
+            ("cluster", status.cluster.isEmpty ? "none" : status.cluster + id),
+            ("host", "\(status.host), version \(status.version)"),
+        ]
+        rows +=
+            status.engine.map { [("engine", $0.summary)] }
+            ?? [
+                ("quorum", Self.describeQuorum(status)),
+                ("voter", Self.describeVoterState(status.voterState)),
+            ]
+        rows += details
+        let isHealthy = status.quorum.ok && status.problems.isEmpty
         let summary = style.colorize(
             Formatting.localizingTimes(status.summary), isHealthy ? .bold : .failure)
         return [summary]
@@ -94,7 +106,6 @@ struct StatusCommand: ParsableCommand {
     }
 
     private static func describeQuorum(_ status: StatusDocument) -> String {
-        guard status.engine?.isInToleratedOutage != true else { return "only for leases" }
         let quorum = status.quorum
         let lost = quorum.lostSeconds.map { "; lost \(Formatting.duration($0)) ago" } ?? ""
         guard quorum.of > 0 else { return "none" }

@@ -11,7 +11,7 @@ import HoldfastLinux
 /// only the process group is tracked.
 ///
 /// Both classes signal one process at a time, so a tree that forks fast enough can escape.
-/// `holdfast status` shows the class (G9).
+/// `holdfast status --verbose` shows the class (G9).
 final class ProcScanContainment: ContainmentStrategy {
     let containment: Containment
     let requiresPolling = true

@@ -31,6 +31,8 @@ extension EndToEndTests {
                     prints: "etcd responds; voter: h1; standby: h2", "must fail does fail",
                     "1 standby")
                 #expect(!output.contains("no host failure"))
+                try cluster.expectCommand(
+                    "holdfast status --verbose | grep -E '1 of 1|replica'", status: 1)
                 // A new role invalidates all tokens, and the first endpoint is the one in use.
                 try cluster.etcd?.control("role add other")
                 cluster.etcd?.members[0].process?.kill()

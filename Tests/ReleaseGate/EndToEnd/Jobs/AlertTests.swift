@@ -114,6 +114,8 @@ extension EndToEndTests {
                     "holdfast alert list", status: 1, prints: "silenced", "FAILED: broken")
                 try cluster.expectCommand("! grep first mail && holdfast alert unsilence pay")
                 try cluster.retryUntilSuccess("grep \"task 'first'\" mail")
+                try cluster.expectCommand(
+                    "holdfast events --json | grep -E '\"key\": ?\"alerts/'", status: 1)
                 try cluster.expectCommand("holdfast queue add pay --key second -- false")
                 try cluster.retryUntilSuccess("grep \"task 'second'\" mail", within: 90)
 
