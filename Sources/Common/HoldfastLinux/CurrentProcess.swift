@@ -76,7 +76,8 @@ package enum CurrentProcess {
 
     /// Keeps each page of the program and its libraries in memory once it is touched.
     ///
-    /// Unlike `lockMemory`, it still lets the allocator return memory. It locks as much as `RLIMIT_MEMLOCK` permits.
+    /// Unlike `lockMemory`, it still lets the allocator return memory. It skips each segment that
+    /// does not fit in `RLIMIT_MEMLOCK`, as the code of the agent does not with the usual 8 MiB.
     package static func lockCode() { holdfast_lock_code() }
 
     /// Switches this process, but not its children, to real-time scheduling.

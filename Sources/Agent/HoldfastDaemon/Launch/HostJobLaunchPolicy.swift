@@ -132,10 +132,10 @@ package struct HostJobLaunchPolicy: Sendable {
     private static func unprivilegedMaximum(of resource: RunPlan.Ulimit.Resource) -> UInt64 {
         var limit = rlimit()
         switch resource {
-        // The agent's unit lowers these two limits, so its own values do not apply.
+        // The agent's unit sets these limits, so its own values do not apply.
         case .nofile: return 1 << 20
         case .core: return .max
-        case .memlock: getrlimit(__rlimit_resource_t(__RLIMIT_MEMLOCK.rawValue), &limit)
+        case .memlock: return 8 << 20
         case .nproc: getrlimit(__rlimit_resource_t(__RLIMIT_NPROC.rawValue), &limit)
         }
         return UInt64(limit.rlim_max)
