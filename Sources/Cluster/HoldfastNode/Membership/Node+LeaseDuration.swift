@@ -73,13 +73,17 @@ extension Node {
         let state =
             "lease.term is \(DurationFormat.format(wanted)) on \(ready.joined(separator: ", ")), "
             + "but the cluster keeps \(DurationFormat.format(current))"
-        if wanted < Limits.addressLeaseDuration,
+        let isTooShort = wanted < min(Limits.addressLeaseDuration, current)
+        if isTooShort,
             let job = self.learner.dependencies.addressJobs.min()
         {
             return "\(state), because the address of job '\(job)' needs at least "
                 + DurationFormat.format(Limits.addressLeaseDuration)
         }
-        guard !others.isEmpty else { return nil }
+        guard !others.isEmpty else {
+            return isTooShort && !self.isCacheComplete
+                ? "\(state) while any job has an address" : nil
+        }
         return
             "\(state) until every host runs with the same term; it waits for \(others.joined(separator: ", "))"
     }
