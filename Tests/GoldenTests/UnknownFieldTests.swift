@@ -96,7 +96,7 @@ struct UnknownFieldTests {
         let alert = try JSON(parsing: try #require(EntryRecord.encode(state, replacing: record)))
         #expect(alert["later"] == .array([.integer(7)]) && alert["unsent"] == nil)
 
-        record.value = Array(#"[{"applied":"","later":7,"number":1,"status":"good"}]"#.utf8)
+        record.value = Array(#"[{"applied":"","later":7,"number":1,"status":"later"}]"#.utf8)
         let revisions = JobRevision.bytes(of: JobRevision.list(in: record))
         #expect(String(decoding: revisions, as: UTF8.self).contains(#""later":7"#))
     }

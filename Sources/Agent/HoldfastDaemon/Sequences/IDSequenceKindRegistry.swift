@@ -105,8 +105,11 @@ final class IDSequenceKindRegistry {
         guard var agreed = self.agreed(summary.name), let entry = EntryID(sequence: summary.name)
         else { return }
         agreed.numbers.voidFreeNumbers(through: summary.last, at: time)
+        let value = EntryRecord.encode(
+            agreed.numbers, replacing: self.node.cache.entries[entry]?.record)
         let put = EntryPut(
-            value: agreed.numbers.value, condition: .token(agreed.token), at: WallClock.read())
+            value: value ?? agreed.numbers.value, condition: .token(agreed.token),
+            at: WallClock.read())
         self.node.request(.changeEntry(entry, .put(put), within: nil)) { _ in }
     }
 

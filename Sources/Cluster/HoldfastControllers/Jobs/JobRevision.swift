@@ -23,7 +23,7 @@ package struct JobRevision: Hashable, Sendable {
     /// Whether the definition is a one-time job that had succeeded when it was replaced.
     package var isComplete: Bool
     /// The fields of a later release, which a rewrite keeps.
-    private var unknownFields: [JSON.Field] = []
+    fileprivate var unknownFields: [JSON.Field] = []
 
     private static let fieldNames: Set = [
         "number", "status", "applied", "set", "job", "operator", "complete",
@@ -52,10 +52,11 @@ package struct JobRevision: Hashable, Sendable {
                 if case .string(let text)? = item[name] { text } else { nil }
             }
             guard case .number(let digits)? = item["number"], let number = UInt64(digits),
-                let status = text("status").flatMap(Status.init), let applied = text("applied")
+                let applied = text("applied")
             else { return nil }
             var revision = JobRevision(
-                number: number, status: status, applied: applied, set: text("set"),
+                number: number, status: text("status").flatMap(Status.init) ?? .untested,
+                applied: applied, set: text("set"),
                 job: item["job"],
                 role: item["operator"] == nil ? .administrator : .operator,
                 isComplete: item["complete"] != nil
@@ -103,6 +104,7 @@ extension [JobRevision] {
                 continue
             }
             let statuses = [merged.status, other.status]
+            if other.number == merged.number { merged.unknownFields = other.unknownFields }
             if other.number > merged.number { merged = other }
             merged.status = [.good, .failed].first(where: statuses.contains) ?? .untested
         }

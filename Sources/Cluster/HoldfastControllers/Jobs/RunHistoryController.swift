@@ -115,6 +115,17 @@ struct RunHistoryController: Controller {
         entry?.value.flatMap { try? RunHistoryRecord(bytes: $0) } ?? RunHistoryRecord()
     }
 
+    /// Returns whether a history has something that this release does not know, and that a write would erase.
+    private static func isFromLaterRelease(_ entry: EntryRecord?) -> Bool {
+        guard let value = entry?.value else { return false }
+        do {
+            _ = try RunHistoryRecord(bytes: value)
+            return false
+        } catch {
+            return error == .unknown
+        }
+    }
+
     private mutating func flush(_ cache: ClusterCache, at now: EventTime) -> [ControllerRequest<
         Void
     >] {
@@ -123,6 +134,10 @@ struct RunHistoryController: Controller {
         for (key, var update) in self.pending {
             let entry = cache.entries[Self.entry(key)]?.record
             if update.comparedToken != entry?.token ?? 0 {
+                guard !Self.isFromLaterRelease(entry) else {
+                    self.pending[key] = nil
+                    continue
+                }
                 let stored = Self.decode(entry)
                 update.history.subtract(stored)
                 update.comparedToken = entry?.token ?? 0

@@ -46,7 +46,9 @@ extension EntryRecord {
     }
 
     /// Encodes a value as a JSON object, and keeps the fields of `record`'s value that this release does not know.
-    static func encode<Value: Codable>(_ value: Value, replacing record: EntryRecord?) -> [UInt8]? {
+    package static func encode<Value: Codable>(_ value: Value, replacing record: EntryRecord?)
+        -> [UInt8]?
+    {
         guard let bytes = try? JSON.encode(value) else { return nil }
         guard let old = record?.value,
             let rewritten = try? JSON.encode(JSON.decode(Value.self, from: old)),
