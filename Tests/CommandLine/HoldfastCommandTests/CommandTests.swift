@@ -491,8 +491,10 @@ struct CommandTests {
             (document.summary, document.warnings) = ("3 of 3 hosts; 1 job runs", ["a warning"])
             server.stub(.status, document)
             let status = try CommandOutput.runCLI(["status"], socket: server.socket)
-            #expect(status.output.hasPrefix("3 of 3 hosts; 1 job runs\ncluster      dev ("))
-            #expect(status.output.contains("warning      a warning\n"))
+            #expect(
+                status.output.hasPrefix("3 of 3 hosts; 1 job runs\nwarning      a warning\njobs  "))
+            #expect(
+                status.output.contains("\ncluster      dev (") && !status.output.contains("socket"))
         }
     }
 

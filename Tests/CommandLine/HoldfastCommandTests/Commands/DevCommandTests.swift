@@ -351,7 +351,7 @@ struct DevCommandTests {
             """
         #expect(try TestProcess(["/bin/sh", "-c", script]).waitForExit().status == 0)
         let variables = ["XDG_RUNTIME_DIR": fixture.root]
-        let alone = try CommandOutput.runCLI(["status"], environment: variables)
+        let alone = try CommandOutput.runCLI(["status", "--verbose"], environment: variables)
         #expect(alone.output.contains("socket       \(fixture.root)/1/h1/holdfast.sock"))
         #expect(symlink(other.socket, fixture.root + "/2/h1/holdfast.sock") == 0)
         let both = try CommandOutput.runCLI(["status"], environment: variables)
