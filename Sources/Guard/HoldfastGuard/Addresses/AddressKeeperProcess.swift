@@ -166,8 +166,11 @@ struct AddressKeeperProcess {
         {
             throw Failure(reason: "it is the address of a gateway")
         }
-        // A probe that cannot be sent is like one that is lost.
-        try? self.neighbors.probe(address)
+        do {
+            try self.neighbors.probe(address)
+        } catch {
+            throw Failure(reason: "cannot ask whether another machine has it: \(error.why)")
+        }
         self.probes[address.prefix] = start ?? Clocks.read()
         return false
     }
