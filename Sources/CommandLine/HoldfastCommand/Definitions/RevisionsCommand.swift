@@ -76,22 +76,15 @@ struct RevisionsCommand: ParsableCommand {
         if list.current == nil { Output.error("holdfast: the job was deleted") }
     }
 
-    /// Returns a text such as `command: [a] → [b]`, without the lines that both values have.
+    /// Returns a text such as `command: [a] → [b]`.
     private static func describe(_ field: JobDifference.Field) -> String {
-        func lines(_ text: String?) -> [Substring] {
-            (text ?? "").dropFirst(field.name.count + 1).split(separator: "\n").map {
+        func text(_ yaml: String?) -> String {
+            yaml?.dropFirst(field.name.count + 1).split(separator: "\n").map {
                 $0.drop { $0 == " " }
             }
+            .joined(separator: ", ") ?? "(unset)"
         }
-        let (old, new) = (lines(field.old), lines(field.new))
-        let common = Set(old).intersection(new)
-        // Hidden values and a new order of lines leave no difference.
-        let omitted = Set(old) == Set(new) ? [] : common
-        func text(_ lines: [Substring]) -> String {
-            let rest = lines.filter { !omitted.contains($0) }
-            return rest.isEmpty ? "(unset)" : rest.joined(separator: ", ")
-        }
-        return TerminalSanitizer.sanitize("\(field.name): \(text(old)) → \(text(new))")
+        return TerminalSanitizer.sanitize("\(field.name): \(text(field.old)) → \(text(field.new))")
     }
 }
 
