@@ -2,11 +2,54 @@
 import re
 from pathlib import Path
 
+from mkdocs.structure.files import File
+
+ROOT = Path(__file__).resolve().parent.parent.parent
+EXAMPLES = {f"examples/{page.parent.name}.md": page for page in sorted(ROOT.glob("examples/*/README.md"))}
+LANGUAGES = {".yaml": "yaml", ".json": "json", ".py": "python", ".swift": "swift"}
+
+
+def comparison():
+    """Returns the README's comparison as a page. Links that leave the manual become paths."""
+    text = re.search(r"(?ms)^#(# Comparison.*?)^## Documentation", (ROOT / "README.md").read_text())[1]
+    text = re.sub(r"\[([^]]+)\]\((?!Sources/Documentation/)([^)]+)\)", r"\1 in `\2`", text)
+    return text.replace("](Sources/Documentation/", "](").replace("\n### ", "\n## ")
+
+
+def example(page):
+    """Returns the README of an example, followed by the files that it links to and by its Swift sources."""
+    files = sorted(page.parent.glob("Sources/*/*.swift"))
+
+    def anchor(file):
+        return "file-" + re.sub(r"\W", "-", str(file.relative_to(page.parent)))
+
+    def link(match):
+        file = page.parent / match[2]
+        if file.is_dir():
+            return f"`{file.relative_to(ROOT)}`"
+        files.append(file)
+        return f"[{match[1]}](#{anchor(file)})"
+
+    text = re.sub(r"\[([^]]+)\]\(([^):#]+)\)", link, page.read_text())
+    for file in dict.fromkeys(files):
+        text += (f"\n## `{file.relative_to(page.parent)}` {{#{anchor(file)}}}\n\n"
+                 f"````{LANGUAGES.get(file.suffix, '')}\n{file.read_text()}````\n")
+    return text
+
+
+def on_files(files, config):
+    """Adds the parts of the site that have their source outside the manual."""
+    contents = {name: example(page) for name, page in EXAMPLES.items()} | {
+        "comparison.md": comparison(),
+        "images/logo.svg": (ROOT / "Sources/Agent/CHoldfastDashboard/Files/icon.svg").read_text()}
+    for name, content in contents.items():
+        files.append(File.generated(config, name, content=content))
+
 
 def on_config(config):
     """Derives the navigation from the manual's front page, so that there is only one table of contents."""
     manual = Path(config.docs_dir)
-    config.nav, listed = [{"Overview": "README.md"}], set()
+    config.nav, listed = [{"Overview": "README.md"}, "comparison.md"], set()
     sections = re.split(r"(?m)^## (.*)\n", (manual / "README.md").read_text())
 
     def pages(text):
@@ -18,6 +61,7 @@ def on_config(config):
         first, *groups = re.split(r"(?m)^(\w[^\n:]*):\n", text)
         entries = pages(first) + [{name: pages(body)} for name, body in zip(groups[::2], groups[1::2])]
         config.nav.append({title: entries})
+    config.nav.insert(-1, {"Examples": list(EXAMPLES)})
     config.nav += pages(sections[0])
 
 

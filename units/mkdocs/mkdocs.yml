@@ -7,6 +7,8 @@ hooks: [hooks.py]
 
 theme:
   name: material
+  logo: images/logo.svg
+  favicon: images/logo.svg
   # The site loads nothing from other servers.
   font: false
   features: [content.code.copy, navigation.footer, navigation.indexes, navigation.top, search.highlight]
@@ -16,6 +18,7 @@ theme:
 
 # These make lists and anchors work as they do on GitHub.
 markdown_extensions:
+  - attr_list
   - mdx_truly_sane_lists
   - pymdownx.highlight
   - pymdownx.superfences
