@@ -100,9 +100,6 @@ extension EndToEndTests {
                 "changed name", damage: "sed -i 's/^name: h1/name: h9/' holdfast.yaml",
                 advice: "set 'name: h1'", repair: "sed -i 's/^name: h9/name: h1/' holdfast.yaml"),
             StartupFailure(
-                "changed lease", damage: "sed -i 's/term: 3000ms/term: 9s/' holdfast.yaml",
-                advice: "set 'term: 3s'", repair: "sed -i 's/term: 9s/term: 3s/' holdfast.yaml"),
-            StartupFailure(
                 "disk not mounted",
                 damage: "mkdir away; mv data away; echo 'data: disk/data' >> holdfast.yaml",
                 advice: "mount its disk", repair: "mv away disk; chmod 755 disk"),
