@@ -101,9 +101,7 @@ let package = Package(
         .executable(name: "holdfast-run", targets: ["holdfast-run"]),
     ],
     dependencies: [
-        // One minor version, because the golden files record its help output.
-        .package(
-            url: "https://github.com/apple/swift-argument-parser", .upToNextMinor(from: "1.8.2")),
+        .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
         .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
         .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.0"),
