@@ -22,6 +22,11 @@ package enum CurrentProcess {
         _ = holdfast_reserve_streams()
     }
 
+    /// Makes a crash log a backtrace, which delays the exit by at most `milliseconds`.
+    package static func reportCrashes(withinMilliseconds milliseconds: Int32) {
+        holdfast_report_crashes(milliseconds)
+    }
+
     /// Restores the default disposition of SIGCHLD, so that exits are reported even if the parent
     /// process ignored that signal.
     package static func resetChildSignal() {

@@ -1,10 +1,12 @@
 import ArgumentParser
 import HoldfastCore
+import HoldfastLinux
 import HoldfastTrust
 
 /// The entry point of `holdfastd`.
 package enum AgentProgram {
     package static func main() {
+        CurrentProcess.reportCrashes(withinMilliseconds: 500)
         CryptoLibrary.initialize()
         HoldfastDaemonCommand.main()
     }

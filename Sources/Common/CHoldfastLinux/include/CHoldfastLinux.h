@@ -4,8 +4,8 @@
 /*
  * Linux calls that Swift cannot make directly: system calls without a libc wrapper, macros and
  * variadic functions. Nothing else belongs here. These functions contain no policy, and do not
- * allocate or log. Only two files keep state: sentinel.c has the sentinel's table of holders, and
- * suspended.c has the process that its signal handler forwards to.
+ * allocate or log, except after a crash. Only three files keep state: sentinel.c has the sentinel's
+ * table of holders, and suspended.c and crash.c have the settings of their signal handlers.
  *
  * Conventions for every function below:
  *   - It returns 0 or a positive result on success, and -errno on failure. `errno` itself is left
@@ -791,5 +791,16 @@ int holdfast_send_to_neighbors(int fd, const struct holdfast_address *address, b
  * Returns 0 for another packet, and -EAGAIN if there is none.
  */
 int holdfast_receive_from_neighbor(int fd, uint8_t size, uint8_t *address);
+
+/* ---- crashes: crash.c -------------------------------------------------------------------- */
+
+/*
+ * Makes a crash write a backtrace to standard error, before its signal terminates the process.
+ *
+ * The backtrace is one line of offsets into the program file, for addr2line(1). It omits frames in
+ * shared libraries. SIGKILL ends a report that takes longer than `milliseconds`, which must be
+ * positive. There is no report after a stack overflow, or from a thread that blocks the signal.
+ */
+void holdfast_report_crashes(int milliseconds);
 
 #endif

@@ -27,10 +27,12 @@ final class CommitterThread {
     func start() throws(FatalStoreError) {
         var thread = pthread_t()
         let context = Unmanaged.passRetained(self).toOpaque()
-        // Block all signals while creating the thread, which inherits this signal mask.
-        var (allSignals, previousMask) = (sigset_t(), sigset_t())
-        sigfillset(&allSignals)
-        pthread_sigmask(SIG_SETMASK, &allSignals, &previousMask)
+        // Block signals while creating the thread, which inherits this signal mask.
+        var (blocked, previousMask) = (sigset_t(), sigset_t())
+        sigfillset(&blocked)
+        // A fault whose signal is blocked would end the process without a backtrace.
+        for fault in [SIGILL, SIGTRAP, SIGBUS, SIGFPE, SIGSEGV] { sigdelset(&blocked, fault) }
+        pthread_sigmask(SIG_SETMASK, &blocked, &previousMask)
         let result = pthread_create(
             &thread, nil,
             { @Sendable context in
