@@ -5,6 +5,10 @@ on:
     - cron: "17 2 * * *"
   workflow_dispatch:
   workflow_call:
+    inputs:
+      earlier:
+        description: The tag of the release from which the upgrade is tested. The first release has none.
+        type: string
     outputs:
       checksums:
         description: The SHA-256 sums of the archives that the job `package` uploaded
@@ -67,7 +71,15 @@ jobs:
           name: packages-${{ matrix.architecture }}
           path: ${{ runner.temp }}
       - run: tar -xf "$RUNNER_TEMP/${{ matrix.architecture }}.tar"
-      - run: Tests/gate --all ${{ matrix.phases }}
+      - name: Download the earlier release
+        if: inputs.earlier
+        env:
+          TAG: ${{ inputs.earlier }}
+        run: |
+          Tests/Scripts/install-dependencies ca-certificates curl
+          curl -fsSL -o .build/earlier.deb \
+            "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/releases/download/$TAG/holdfast_${TAG#v}_${{ matrix.architecture }}.deb"
+      - run: Tests/gate --all ${{ inputs.earlier && '--earlier .build/earlier.deb' || '' }} ${{ matrix.phases }}
       - name: Check that the gate tested those packages, and built no others
         run: tar -df "$RUNNER_TEMP/${{ matrix.architecture }}.tar" .build/gate/package/sources
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2

@@ -14,17 +14,32 @@ jobs:
   # Fails within seconds if the tag does not match the changelog.
   notes:
     runs-on: ubuntu-24.04
+    outputs:
+      earlier: ${{ steps.earlier.outputs.tag }}
     steps:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
         with: {fetch-depth: 0}
       - run: units/documents --notes "$GITHUB_REF_NAME"
       - run: units/check-go-module "github.com/$GITHUB_REPOSITORY"
       - name: Require the highest version, because the website and the repository are replaced
-        run: test "$(git tag --list 'v*' | sort -V | tail -n 1)" = "$GITHUB_REF_NAME"
+        run: |
+          tags=$(git -c versionsort.suffix=-rc tag --list 'v*' --sort=version:refname)
+          [[ $GITHUB_REF_NAME == *-rc* ]] || tags=$(grep -v -e -rc <<<"$tags")
+          test "$(tail -n 1 <<<"$tags")" = "$GITHUB_REF_NAME"
+      - name: Find the previous final release, or else the previous candidate
+        id: earlier
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          tag=$(gh release list --exclude-drafts --json tagName,isPrerelease --jq \
+            'map(select(.tagName != env.GITHUB_REF_NAME)) | map(select(.isPrerelease | not)) + . | .[0].tagName // ""')
+          echo "tag=$tag" >>"$GITHUB_OUTPUT"
 
   gate:
     needs: notes
     uses: ./.github/workflows/gate.yml
+    with:
+      earlier: ${{ needs.notes.outputs.earlier }}
 
   # MkDocs comes from PyPI, so it runs in a job without the signing key and without write access.
   site:

@@ -374,6 +374,8 @@ class Gate:
             print(f"{stage:12} {seconds:5.0f} s")
         if self.is_debug:
             print("This is not a gate result: the programs were not the packaged ones, and no time limit was enforced.")
+        if "HOLDFAST_EARLIER_PACKAGE" not in os.environ and any(check.name == "UpgradeTests" for check in self.due):
+            print("Without --earlier, the upgrade tests replaced the programs with the same build.")
         known_issues = {line[:300] for check in self.due
                         for line in re.findall(".*recorded a known issue.*", check.output)}
         if known_issues:
@@ -392,13 +394,16 @@ def usage_error(text):
 
 
 def main(arguments):
-    phases, selection, options = [], [], set()
+    phases, selection, options, earlier = [], [], set(), None
     while arguments:
         argument = arguments.pop(0)
         if argument in ("--filter", "--skip"):
             if not arguments or arguments[0].startswith("-"):
                 usage_error(f"{argument} needs a regular expression")
             selection += [argument, arguments.pop(0)]
+        elif argument == "--earlier":
+            if not arguments or not (earlier := Path(os.environ["OLDPWD"], arguments.pop(0))).is_file():
+                usage_error("--earlier needs the .deb file of an earlier release")
         elif argument in ("--all", "--debug", "--update-golden"):
             options.add(argument)
         elif argument not in PHASES:
@@ -415,11 +420,13 @@ def main(arguments):
         fail(77, "the gate must run as root, because it creates namespaces, cgroups and file systems\n"
                  "hint: run 'sudo env \"PATH=$PATH\" Tests/gate', or 'Tests/run' for the everyday tests")
     # Variables such as HOLDFAST_CHAOS_FAULTS must not reduce a whole run.
-    ignored = "GATE|PROGRAMS|STRICT|TESTS|TEST_ENGINE|UPDATE_GOLDEN" if phases else "(?!SEED$).*"
+    ignored = "EARLIER_PACKAGE|GATE|PROGRAMS|STRICT|TESTS|TEST_ENGINE|UPDATE_GOLDEN" if phases else "(?!SEED$).*"
     for name in [name for name in os.environ if re.fullmatch(f"HOLDFAST_({ignored})", name)]:
         del os.environ[name]
     if "--update-golden" in options:
         os.environ["HOLDFAST_UPDATE_GOLDEN"] = "1"
+    if earlier:
+        os.environ["HOLDFAST_EARLIER_PACKAGE"] = str(earlier)
     OUT.mkdir(parents=True, exist_ok=True)
     with open(OUT / "lock", "w") as lock:
         try:

@@ -8,21 +8,24 @@ import Testing
 @testable import ClusterHarness
 
 extension EndToEndTests {
-    /// Tests rolling upgrades by running the current programs under two version numbers in one
-    /// cluster.
+    /// Upgrades a busy cluster from the package of `Tests/gate --earlier`, and rolls it back.
+    ///
+    /// Without that option, both releases are the programs under test.
     @Suite("Upgrades")
     struct UpgradeTests {
         @Test(
-            "A rolling upgrade keeps jobs and writes working, and blocks rekey until it completes",
-            .timeLimit(.minutes(4)))
-        func rollingUpgrade() throws {
+            "A rolling upgrade and a rollback lose no work and restart no service",
+            .timeLimit(.minutes(8)))
+        func upgradeAndRollback() throws {
             try Cluster.run(.init(leaseSeconds: 10)) { cluster in
-                let old = try Release(version: Release.zeroVersion, in: cluster.scratch)
-                let new = try Release(version: Version.text, in: cluster.scratch)
+                let package = ProcessInfo.processInfo.environment["HOLDFAST_EARLIER_PACKAGE"]
+                let old = try Release("old", package: package, cluster)
+                let new = try Release("new", package: nil, cluster)
+                try #require(package == nil || old.version != new.version)
                 for host in cluster.hosts { try old.install(on: host) }
                 try cluster.start()
                 var (command, log) = cluster.recorder("web")
-                try cluster.apply("  web: {command: \(command)}\n")
+                let load = try Load(service: command, cluster)
                 let run = try cluster.waitUntilRunning("web")
                 try log.wait(for: run.token)
 
@@ -38,33 +41,33 @@ extension EndToEndTests {
                         #expect(now.pid == run.pid && now.token == run.token, "\(step)")
                     }
                     try Self.checkWrites(step, cluster)
+                    try load.waitForProgress(after: step)
                 }
                 try check("start")
 
-                for (step, index) in [2, 0, 1].enumerated() {
+                let steps = [(new, 2), (new, 0), (new, 1), (old, 0), (old, 2), (old, 1)]
+                for (step, (release, index)) in steps.enumerated() {
                     let host = cluster.hosts[index]
-                    try new.install(on: host)
-                    // The guard and the agent can be upgraded in either order.
-                    for isGuard in step == 1 ? [false, true] : [true, false] {
+                    try release.install(on: host)
+                    // The guard and the agent can be replaced in either order.
+                    for isGuard in step % 3 == 1 ? [false, true] : [true, false] {
                         if isGuard {
                             try Self.replaceGuard(of: host)
                         } else {
                             try Self.restartAgent(of: host)
-                            versions[index] = new.version
+                            versions[index] = release.version
                         }
-                        try check("\(host.name)-\(isGuard ? "guard" : "agent")")
-                    }
-                    if let oldest = versions.firstIndex(of: old.version) {
-                        try Self.expectRekeyRejected(
-                            at: host, naming: cluster.hosts[oldest], cluster)
-                    } else {
-                        try cluster.retryUntilSuccess("holdfast rekey", at: host)
+                        try check("\(step)-\(host.name)-\(isGuard ? "guard" : "agent")")
                     }
                 }
 
+                print("figure: \(old.version) to \(new.version) and back: \(try load.finish())")
                 log.readNewLines()
                 #expect(log.violations == [])
                 #expect(log.runs.count == 1)
+                for host in cluster.hosts {
+                    #expect(!TestFile.read(host.agentLog).contains("malformed frame"))
+                }
             }
         }
 
@@ -84,11 +87,15 @@ extension EndToEndTests {
 
         private static func replaceGuard(of host: TestHost) throws {
             let process = try #require(host.guardProcess)
+            let offset = TestFile.size(host.guardLog)
             process.signal(SIGHUP)
             try MonotonicClock.wait(30, until: "the new guard of \(host.name) to take over") {
-                TestFile.read(host.guardLog).contains("reloaded the guard")
+                TestFile.read(host.guardLog, from: offset).contains("reloaded the guard")
             }
-            #expect(process.isAlive)
+            #expect(
+                try FileManager.default.destinationOfSymbolicLink(
+                    atPath: "/proc/\(process.processID)/exe")
+                    == URL(filePath: host.programs.guardProgram).resolvingSymlinksInPath().path)
         }
 
         private static func restartAgent(of host: TestHost) throws {
@@ -97,57 +104,103 @@ extension EndToEndTests {
             try #require(process.waitForExit(20) != nil)
             try host.startAgent()
         }
+    }
+}
 
-        /// Checks that `rekey` is rejected while a host runs an old version.
-        ///
-        /// The command needs version 0.2.0 on every host.
-        private static func expectRekeyRejected(
-            at host: TestHost, naming oldHost: TestHost, _ cluster: Cluster
-        ) throws {
-            // Retry, because an agent that has just started rejects the command for a different
-            // reason.
-            try MonotonicClock.wait(30, every: 0.2, until: "rekey to name \(oldHost.name)") {
-                try cluster.expectCommand("holdfast rekey", at: host, status: 75)
-                    .contains("\(oldHost.name) runs an older version")
+extension EndToEndTests.UpgradeTests {
+    /// Ticks, and on each host a client that writes values, takes a lock and adds tasks.
+    ///
+    /// Each kind of work appends its successes to a file.
+    private struct Load {
+        private let cluster: Cluster
+        private let clients: [ChildProcess]
+        private var directory: String { self.cluster.scratch.path + "/load" }
+
+        init(service: String, _ cluster: Cluster) throws {
+            self.cluster = cluster
+            try cluster.expectCommand(
+                """
+                mkdir -m 777 load && cd load
+                \(Release.link(of: cluster.hosts[0]))/holdfast apply - <<END
+                version: 1
+                jobs:
+                  web: {command: \(service)}
+                  tick: {shell: printenv HOLDFAST_TICK >>$PWD/ticks, schedule: {every: 1s}}
+                queues:
+                  work: {directory: $PWD, concurrency: 4}
+                END
+                """)
+            self.clients = try cluster.hosts.map { host in
+                let script = """
+                    PATH=\(Release.link(of: host)):$PATH; cd \(cluster.scratch.path)/load
+                    while [ ! -e stop ] && [ $SECONDS -lt 480 ]; do
+                        id=$0-$((++n))
+                        holdfast kv put $id $id && echo $id >>values.$0
+                        holdfast lock turn -- sh -c 'printenv HOLDFAST_TOKEN >>tokens' && echo >>locks.$0
+                        holdfast queue add work --key $id -- sh -c "echo $id >>tasks" && echo $id >>added.$0
+                        sleep 0.2
+                    done
+                    """
+                return try ChildProcess(
+                    ["/bin/bash", "-c", script, host.name], output: host.directory + "-load.log",
+                    environment: ["HOLDFAST_SOCKET=\(host.socket)"])
             }
+        }
+
+        func waitForProgress(after step: String) throws {
+            let files =
+                ["ticks", "tasks"]
+                + self.cluster.hosts.flatMap { host in
+                    ["values", "locks", "added"].map { "\($0).\(host.name)" }
+                }
+            for (file, count) in files.map({ ($0, self.lines($0).count) }) {
+                try MonotonicClock.wait(60, until: "more \(file) after \(step)") {
+                    self.lines(file).count > count
+                }
+            }
+        }
+
+        /// Stops the clients, checks that nothing was lost or repeated, and returns the counts.
+        func finish() throws -> String {
+            try TestFile.write("", to: self.directory + "/stop")
+            for client in self.clients { try #require(client.waitForExit(60) != nil) }
+            let added = self.cluster.hosts.flatMap { self.lines("added.\($0.name)") }
+            try MonotonicClock.wait(60, until: "every added task to run") {
+                Set(self.lines("tasks")).isSuperset(of: added)
+            }
+            let values = self.cluster.hosts.flatMap { self.lines("values.\($0.name)") }
+            for key in values {
+                let request = EndpointRequest(.getEntry, "default", key)
+                #expect(try self.cluster.hosts[0].api.send(request).text == key)
+            }
+            let (ticks, tasks) = (self.lines("ticks"), self.lines("tasks"))
+            #expect(Set(ticks).count == ticks.count && Set(tasks).count == tasks.count)
+            let tokens = try self.lines("tokens").map { try #require(UInt64($0)) }
+            #expect(tokens == Set(tokens).sorted())
+            return "\(values.count) values, \(tokens.count) locks, \(tasks.count) tasks, "
+                + "\(ticks.count) ticks"
+        }
+
+        private func lines(_ file: String) -> [String] {
+            TestFile.read("\(self.directory)/\(file)").components(separatedBy: "\n").dropLast()
         }
     }
 }
 
-/// A copy of the programs under test that reports a given version.
+/// A directory with the programs of one release.
 private struct Release {
-    /// A version string that is lower than any real version.
-    ///
-    /// It has the length of the current version, so it can be patched into a binary.
-    static let zeroVersion = String(Version.text.map { $0.isNumber ? "0" : $0 })
-
     let version: String
     private let directory: String
 
-    init(version: String, in scratch: ScratchDirectory) throws {
-        self.version = version
-        self.directory = "\(scratch.path)/release-\(version)"
-        try #require(mkdir(self.directory, 0o755) == 0 && chmod(self.directory, 0o755) == 0)
-        try #require(try self.copy(TestPrograms.agent, as: "holdfastd"))
-        try #require(try self.copy(TestPrograms.command, as: "holdfast"))
-        try #require(try self.copy(TestPrograms.command + "-cli", as: "holdfast-cli"))
-        // The guard never reports a version, so the linker may drop its version marker.
-        _ = try self.copy(TestPrograms.guardProgram, as: "holdfast-guard")
-        _ = try self.copy(TestPrograms.runner, as: "holdfast-run")
-    }
-
-    /// Copies a program and patches its version marker.
-    ///
-    /// Returns whether the program has a marker.
-    private func copy(_ program: String, as name: String) throws -> Bool {
-        let prefix = "holdfast-version:"
-        var bytes = try Data(contentsOf: URL(filePath: program))
-        let marker = bytes.range(of: Data((prefix + Version.text).utf8))
-        if let marker { bytes.replaceSubrange(marker, with: Data((prefix + self.version).utf8)) }
-        let path = "\(self.directory)/\(name)"
-        try bytes.write(to: URL(filePath: path))
-        try #require(chmod(path, 0o755) == 0)
-        return marker != nil
+    /// Unpacks a Debian package, or else copies the programs under test.
+    init(_ name: String, package: String?, _ cluster: Cluster) throws {
+        self.directory = "\(cluster.scratch.path)/\(name)"
+        let copy =
+            package.map { "dpkg-deb -x '\($0)' root && cp root/usr/{bin,sbin}/* ." }
+            ?? "cp \(TestPrograms.command){,-cli,d,-guard,-run} ."
+        self.version = try cluster.expectCommand(
+            "umask 022 && mkdir \(name) && cd \(name) && \(copy) && ./holdfast --version"
+        ).trimmingCharacters(in: .newlines)
     }
 
     /// Returns the path of the symbolic link to the release that is installed on `host`.
