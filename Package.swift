@@ -30,7 +30,10 @@ func module(
 func cModule(_ location: String, exclude: [String] = []) -> Target {
     .target(
         name: name(at: location), path: "Sources/\(location)", exclude: exclude,
-        cSettings: [.unsafeFlags(["-Wall", "-Wextra"] + (isStrict ? ["-Werror"] : []))])
+        cSettings: [
+            .unsafeFlags(["-Wall", "-Wextra"] + (isStrict ? ["-Werror"] : [])),
+            .define("_FORTIFY_SOURCE", to: "2", .when(configuration: .release)),
+        ])
 }
 
 func systemLibrary(_ location: String, pkgConfig: String? = nil, apt package: String) -> Target {
@@ -41,7 +44,7 @@ func systemLibrary(_ location: String, pkgConfig: String? = nil, apt package: St
 
 /// A shipped program.
 ///
-/// Release builds are stripped, which more than halves their size.
+/// Release builds have full RELRO, and a build ID by which tools find their symbols.
 func program(
     _ location: String, _ dependencies: [Target.Dependency], releaseLinkerFlags: [String] = []
 ) -> Target {
@@ -49,9 +52,20 @@ func program(
         name: name(at: location), dependencies: dependencies, path: "Sources/\(location)",
         swiftSettings: settings,
         linkerSettings: [
-            .unsafeFlags(releaseLinkerFlags + ["-Xlinker", "-s"], .when(configuration: .release))
+            .unsafeFlags(
+                releaseLinkerFlags
+                    + ["-zrelro", "-znow", "--build-id=sha1"].flatMap { ["-Xlinker", $0] },
+                .when(configuration: .release))
         ])
 }
+
+/// Links a program statically, and in a build by `Tests/Scripts/build` also position independent.
+///
+/// glibc cannot start such a program with the run path that SwiftPM adds, and only the command line can disable that.
+let staticLinking =
+    ["-static-executable", "-Xlinker", "--gc-sections"]
+    + (Context.environment["HOLDFAST_STATIC_PIE"] == nil
+        ? [] : ["-use-ld=lld", "-Xclang-linker", "-static-pie"])
 
 /// A program that only tests and developers run.
 func tool(
@@ -218,7 +232,7 @@ let package = Package(
         // The guard is linked statically, so it has nothing to load when memory is short.
         program(
             "Guard/holdfast-guard", ["HoldfastGuard", "HoldfastLinux"],
-            releaseLinkerFlags: ["-static-executable", "-Xlinker", "--gc-sections"]),
+            releaseLinkerFlags: staticLinking),
         module(
             "Guard/HoldfastGuard",
             ["CCap", "CHoldfastLinux", "HoldfastCore", "HoldfastGuardCore", "HoldfastLinux"]),
@@ -231,7 +245,7 @@ let package = Package(
         // The runner is linked statically, so it starts fast and needs little memory for each job.
         program(
             "Runner/holdfast-run", ["HoldfastContainer", "HoldfastRun"],
-            releaseLinkerFlags: ["-static-executable", "-Xlinker", "--gc-sections"]),
+            releaseLinkerFlags: staticLinking),
         module(
             "Runner/HoldfastRun",
             [
@@ -263,7 +277,7 @@ let package = Package(
         // than a request. The other commands need the C library's name services.
         program(
             "CommandLine/HoldfastFront", ["HoldfastFastPath"],
-            releaseLinkerFlags: ["-static-executable", "-Xlinker", "--gc-sections"]),
+            releaseLinkerFlags: staticLinking),
         module(
             "CommandLine/HoldfastFastPath",
             ["CHoldfastLinux", "HoldfastCore", "HoldfastJSON", "HoldfastShell"]),

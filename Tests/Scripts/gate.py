@@ -91,9 +91,9 @@ def script(stage, command, inputs=(), builds=("package",), weight=1):
 
 
 def script_phases():
-    deb, programs = f"{PACKAGE}/*.deb", '"$HOLDFAST_PROGRAMS"'
+    deb, programs = f"{PACKAGE}/holdfast_*.deb", '"$HOLDFAST_PROGRAMS"'
     return {
-        "package": [script("compute", f"ls -l {deb} {PACKAGE}/*.rpm {PACKAGE}/*.tar.gz", weight=0)],
+        "package": [script("compute", f"Tests/Scripts/check-programs {PACKAGE}", weight=0)],
         "mutants": [script("compute", "Tests/Scripts/run-mutants", [*SIMULATOR, "Tests/ReleaseGate/Mutants"], ())],
         "models": [
             script("compute", ".build/release/holdfast-simulate explore all", SIMULATOR, ("simulator",)),
@@ -214,7 +214,7 @@ def build_commands(checks, builds_tools):
             [ "$(sources)" != "$(cat {PACKAGE}/sources 2>/dev/null)" ] || exit 0
             rm -rf {PACKAGE}
             env -u HOLDFAST_GATE units/package {PACKAGE}
-            dpkg-deb -x {PACKAGE}/*.deb {PACKAGE}/root
+            dpkg-deb -x {PACKAGE}/holdfast_*.deb {PACKAGE}/root
             install -D -t {PACKAGE}/programs {PACKAGE}/root/usr/{{bin,sbin}}/*
             sources >{PACKAGE}/sources""",
         "simulator": f"{release} holdfast-simulate",
