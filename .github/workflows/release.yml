@@ -82,7 +82,8 @@ jobs:
         with: {name: site, path: site}
       - name: Download the previous releases
         run: |
-          tags=$(gh release list --exclude-drafts --limit 4 --json tagName --jq '.[].tagName')
+          tags=$(gh release list --exclude-drafts --json tagName,isPrerelease \
+            --jq 'map(select(.isPrerelease | not)) + map(select(.isPrerelease)) | .[:4][].tagName')
           for tag in $tags; do
             [ "$tag" = "$GITHUB_REF_NAME" ] ||
               gh release download "$tag" --dir "earlier/$tag" --pattern '*.deb' --pattern 'SHA256SUMS*'
@@ -109,13 +110,16 @@ jobs:
             cmp published release/files/SHA256SUMS
           else
             units/documents --notes "$GITHUB_REF_NAME" >notes
-            gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file notes release/files/* site/apt/holdfast.gpg
+            [[ $GITHUB_REF_NAME == *-rc* ]] && is_candidate=true || is_candidate=false
+            gh release create "$GITHUB_REF_NAME" --prerelease="$is_candidate" --verify-tag --notes-file notes release/files/* site/apt/holdfast.gpg
           fi
       - name: Tag the Go module, whose versions need its directory as a prefix
         run: git push origin "HEAD:refs/tags/Sources/Clients/go/$GITHUB_REF_NAME"
 
   pages:
-    needs: sign
+    needs: [notes, sign]
+    # Once there is a final release, a candidate changes neither the website nor the repository.
+    if: ${{ !contains(github.ref_name, '-rc') || !needs.notes.outputs.earlier || contains(needs.notes.outputs.earlier, '-rc') }}
     runs-on: ubuntu-24.04
     environment: github-pages
     permissions:

@@ -115,7 +115,7 @@ def script_phases():
         "release": [
             script("pool", f"Tests/Scripts/check-release {PACKAGE}", ANSIBLE),
             script("pool", f"Tests/Scripts/check-ansible-layouts {deb}", ANSIBLE),
-            script("pool", f"units/site {OUT.resolve()}/site", PACKAGED, ())],
+            script("pool", f"units/site {OUT.resolve()}/site", [*PACKAGED, "README.md"], ())],
         "limits": [script("compute", "Tests/Scripts/check-limits", ["Tests/Scripts/check-limits-guest", "units"])],
         "manual": [script("pool", f"Tests/Scripts/check-manual {deb}", [*MACHINES, "README.md"], weight=3)],
         "interfaces": [

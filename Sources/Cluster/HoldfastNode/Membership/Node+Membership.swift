@@ -267,7 +267,7 @@ extension Node {
             guard host != self.settings.host else { return false }
             // A host that is down has no known release. It accepts the new key once it is upgraded.
             guard let session = self.learner.sessions[host] else { return !self.knowsPeerLiveness }
-            return session.record.details.map { !Version.isAtLeast($0.release, "0.2.0") } ?? false
+            return session.record.details.map { !Version.isAtLeast($0.release, "1.0.0") } ?? false
         }
         if let outdated {
             let isUnknown = self.learner.sessions[outdated] == nil
