@@ -307,6 +307,16 @@ struct TidyTests {
         }
     }
 
+    /// Swift 6.3 can read a field of a large yielded value after it has freed the accessor's frame.
+    @Test("No property or subscript has a _read accessor")
+    func readAccessors() throws {
+        for file in try SourceFile.all(in: "Sources") {
+            for (number, _) in file.code(with: " _read {") {
+                Issue.record("\(file.path):\(number): use a getter")
+            }
+        }
+    }
+
     @Test("Every source file has fewer than 699 lines")
     func fileLength() throws {
         for file in try SourceFile.all(in: "Sources") {

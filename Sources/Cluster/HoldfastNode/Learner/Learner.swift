@@ -34,7 +34,7 @@ package struct Learner: Sendable {
         }
 
         /// The record, whose accessor other modules specialize.
-        @inlinable package var record: Record { _read { yield self.storage.record } }
+        @inlinable package var record: Record { self.storage.record }
         package var ballot: Ballot { self.storage.ballot }
         /// The time at which the record's restart delay started (C3).
         ///

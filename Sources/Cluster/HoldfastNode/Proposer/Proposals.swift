@@ -45,7 +45,7 @@ struct Proposals: Sendable {
     }
 
     subscript(index: Index) -> ProposerState {
-        _read { yield self.states.values[index] }
+        get { self.states.values[index] }
         _modify { yield &self.states.values[index] }
     }
 

@@ -6,7 +6,7 @@
 package struct Indirect<Value: Sendable>: Sendable {
     @usableFromInline
     final class Box: Sendable {
-        @usableFromInline let value: Value?
+        @usableFromInline let value: Value
 
         @inlinable init(_ value: Value) { self.value = value }
     }
@@ -20,9 +20,7 @@ package struct Indirect<Value: Sendable>: Sendable {
 
     @inlinable
     package var wrappedValue: Value? {
-        _read {
-            if let box = self.box { yield box.value } else { yield nil }
-        }
+        get { self.box?.value }
         set { self.box = newValue.map { Box($0) } }
     }
 

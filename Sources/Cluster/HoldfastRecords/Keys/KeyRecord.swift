@@ -205,7 +205,7 @@ package struct JobDefinition: Hashable, Sendable {
         set { self.storedDetails = newValue == Details() ? nil : newValue }
     }
     package var spec: JobSpec {
-        _read { yield self.encodedSpec.spec }
+        get { self.encodedSpec.spec }
         set { self.encodedSpec = EncodedJobSpec(newValue) }
     }
     /// A counter that increases with each requested restart, and with each change that needs one.

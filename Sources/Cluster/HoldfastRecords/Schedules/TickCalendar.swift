@@ -23,8 +23,8 @@ package struct TickCalendar: Hashable, Sendable {
     private var rules: Rules
     private let delayMilliseconds: Int64
 
-    package var definition: JobSchedule { _read { yield self.rules.definition } }
-    package var schedule: Schedule { _read { yield self.rules.schedule } }
+    package var definition: JobSchedule { self.rules.definition }
+    package var schedule: Schedule { self.rules.schedule }
     /// The fixed jitter delay between each tick of this job and the start of its run.
     package var delay: Duration { .milliseconds(self.delayMilliseconds) }
 
