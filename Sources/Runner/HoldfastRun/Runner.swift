@@ -105,9 +105,8 @@ final class Runner {
                 self.handleReady(Int32(truncatingIfNeeded: event.data))
             }
             if let due = self.machine.nextWakeUp, Self.now >= due {
-                // Results that have already arrived must not count as timeouts.
-                for _ in 0..<(count == 0 ? 0 : 8)
-                where holdfast_epoll_wait(self.epoll, &event, 1, 0) > 0 {
+                // A result or a thaw that has already arrived prevents a timeout.
+                for _ in 0..<8 where holdfast_epoll_wait(self.epoll, &event, 1, 0) > 0 {
                     self.handleReady(Int32(truncatingIfNeeded: event.data))
                 }
                 self.handle(.timer)
@@ -117,7 +116,7 @@ final class Runner {
 
     private func handleReady(_ fd: Int32) {
         if fd == self.childSignals {
-            // Without cgroups, a freeze stops the children too, whose SIGCHLD hides the interruption.
+            // The guard sends SIGCONT with each thaw, because a freeze need not interrupt the wait.
             for _ in 0..<2 where holdfast_signalfd_read(fd) == SIGCONT { self.handle(.thawed) }
             self.reapChildren()
         } else if fd == RunnerRequest.channelDescriptor {

@@ -126,6 +126,23 @@ struct RunnerSupervisionTests: GuardSuite {
         }
     }
 
+    @Test("The guard tells a runner of each thaw, because a busy runner cannot notice a freeze")
+    func thawIsSignaled() throws {
+        try self.withRunner(.cgroup) { bench in
+            let name = try bench.launch("k", "exec sleep 60") { plan, _ in
+                plan.job.health = HealthCheck(probe: .command(["true"]))
+            }
+            let main = try bench.ready(name).processID
+            // Only SIGCONT lets this runner report the end of its job.
+            kill(try #require(Processes.parent(of: main)), SIGSTOP)
+            try bench.agent.renew(sequence: 2, hard: .milliseconds(200))
+            try bench.agent.wait { $0 == .fenced(epoch: 1) }
+            try bench.agent.renew(sequence: 3)
+            kill(main, SIGKILL)
+            #expect(try bench.agent.waitForExit(of: name).status == .signaled(9, dumpedCore: false))
+        }
+    }
+
     @Test("A daemon is followed, and its death is a failure", arguments: [true, false])
     func daemons(hasPIDFile: Bool) throws {
         try self.withRunner { bench in

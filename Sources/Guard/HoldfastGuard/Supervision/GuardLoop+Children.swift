@@ -279,6 +279,8 @@ extension GuardLoop {
         guard let child = self.child(slot), !self.hasPassed(deadline) else { return }
         self.children[slot]?.isFreezePending = false
         self.children[slot]?.isFreezeRequested = false
+        // A runner that was frozen outside its wait would hold the lost time against its job.
+        if child.channel != nil { ChildReaper.signal(child.pidfd, Self.sigcont) }
         self.setFrozen(child, false)
         self.children[slot]?.changedAt = Clocks.read()
         guard self.hasPassed(deadline) else { return }
