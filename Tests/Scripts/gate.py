@@ -102,6 +102,8 @@ def script_phases():
         "simulation": [
             script("compute", "Tests/Scripts/check-seeds .build/release/holdfast-simulate", SIMULATOR, ("simulator",))],
         "fuzz": [script("compute", "Tests/Scripts/run-fuzzer 15", ["Tests/ReleaseGate/Fuzz", "examples", "units"], ())],
+        "sanitizer": [script("pool", "Tests/Scripts/check-sanitizer",
+                             [*EVERYDAY_TESTS, "Tests/ReleaseGate/Guard"], ("tests",))],
         "swiftpm": [
             script("compute", "Tests/Scripts/check-swift-commands", EVERYDAY_TESTS, ())],
         "budgets": [script("quiet", f"Tests/Scripts/check-budgets {programs}", weight=STAGES["quiet"])],
@@ -143,8 +145,8 @@ TEST_PHASES = {
     "etcd": rf"^SmokeTests\.SmokeTests|^HoldfastEngineTests|{ON_ETCD}",
     "postgresql": rf"^SmokeTests\.SmokeTests|^HoldfastEngineTests|{ON_POSTGRESQL}",
 }
-PHASES = ("package mutants models simulation fuzz swiftpm components end-to-end chaos etcd postgresql budgets install "
-          "release limits manual interfaces").split()
+PHASES = ("package mutants models simulation fuzz sanitizer swiftpm components end-to-end chaos etcd postgresql "
+          "budgets install release limits manual interfaces").split()
 
 
 def debian_packages(phase):
@@ -159,6 +161,7 @@ def debian_packages(phase):
         "end-to-end": tests + "postgresql-15 redis-server celery python3-redis nginx-light iputils-arping podman crun "
                               "slirp4netns uidmap catatonit busybox-static golang-go openssh-server gunicorn python3-flask "
                               "python3-fastapi python3-uvicorn",
+        "sanitizer": tests,
         "chaos": tests,
         "etcd": tests + "etcd-server etcd-client",
         "postgresql": tests + "postgresql-15 pgbouncer",
@@ -275,7 +278,7 @@ class Gate:
         self.phases, self.is_debug = phases, "--debug" in options
         self.is_regular = not (selection or self.is_debug or any(
             name.startswith("HOLDFAST_") for name in os.environ))
-        self.builds_tools = "components" in phases and not (selection or self.is_debug)
+        self.builds_tools = bool({"components", "sanitizer"} & {*phases}) and not (selection or self.is_debug)
         os.environ.setdefault("HOLDFAST_SEED", str(random.randrange(1, 10**9)))
         os.environ["HOLDFAST_GATE"] = "debug" if self.is_debug else "1"
         if not self.is_debug:
