@@ -348,7 +348,7 @@ class Gate:
                 self.record(check)
         with contextlib.ExitStack() as programs:
             for name, directory in TEST_PROGRAMS.items():
-                checks = [check for check in self.due if name in check.builds and check.status is None]
+                checks = [check for check in self.due if name in check.builds and check.tests and check.status is None]
                 program = checks and programs.enter_context(pool.TestProgram(self.known, directory))
                 for check in checks:
                     check.command = program.command_for(check.tests)
