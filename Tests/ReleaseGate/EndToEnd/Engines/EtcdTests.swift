@@ -165,7 +165,8 @@ extension EndToEndTests {
                     output += try cluster.expectCommand(
                         "holdfast kv put a b", at: host, status: 69, prints: "cannot reach etcd at")
                 }
-                #expect(!output.contains("frozen"))
+                // A busy machine adds a warning that says when jobs would be frozen.
+                #expect(!output.replacing("are frozen after", with: "").contains("frozen"))
                 cluster.hosts[1].kill()
                 try cluster.retryUntilSuccess("holdfast status | grep '1 job frozen'", at: worker)
                 output += try cluster.expectCommand(
