@@ -93,7 +93,8 @@ extension Node {
         // M19: the lost hosts may have switched to any duration that a host had asked for.
         var next = next
         next.longestLeaseDuration = Self.sessions(of: self.acceptor).values
-            .compactMap(\.details?.leaseDuration)
+            // For a key path with an optional chain, the runtime of Swift 6.3 reserves one byte too few.
+            .compactMap { $0.details?.leaseDuration }
             .reduce(
                 max(next.longestLeaseDuration, self.settings.configuredLease.leaseDuration), max)
         let number = self.acceptor.nextWrite()
