@@ -74,7 +74,14 @@ struct SmokeTests {
             try cluster.expectCommand("holdfast init other 2>&1 | grep Keep | grep -v leave")
             try cluster.expectCommand("holdfast events --audit | grep -c 'init test' | grep -x 1")
             let last = cluster.hosts[2]
-            try cluster.expectCommand("holdfast leave && holdfast leave", at: last)
+            // A host that has just joined refuses to leave until it knows which hosts are up.
+            try cluster.expectCommand(
+                """
+                until said=$(holdfast leave 2>&1); do
+                    echo "$said"; [[ $said == *'just started'* ]] || exit 1; sleep 0.2
+                done
+                holdfast leave
+                """, at: last)
             try cluster.retryUntilSuccess("holdfast remove \(last.name)")
             try cluster.expectCommand("holdfast remove h9", status: 65)
         }
