@@ -317,6 +317,18 @@ struct TidyTests {
         }
     }
 
+    /// The runtime of Swift 6.3 can overrun its buffer when it reads through such a key path.
+    @Test("No key path has an optional chain")
+    func optionalKeyPaths() throws {
+        let pattern = /\\\w*\.[\w.]+\?\./
+        #expect(#"map(\.details?.leaseDuration)"#.contains(pattern))
+        for file in try SourceFile.all(in: "Sources") {
+            for (number, line) in file.code(with: "?.") where line.contains(pattern) {
+                Issue.record("\(file.path):\(number): use a closure")
+            }
+        }
+    }
+
     @Test("Every source file has fewer than 699 lines")
     func fileLength() throws {
         for file in try SourceFile.all(in: "Sources") {
