@@ -40,13 +40,13 @@ extension ByteReader {
         return duration
     }
 
-    /// Reads a lease duration (T) of at most one hour.
+    /// Reads a lease duration (T) between one second and one hour.
     ///
-    /// No configuration allows a longer lease, and a corrupt value would block a key for its whole
-    /// duration.
+    /// No configuration allows another lease. A corrupt long one would block a key for its whole
+    /// duration, and a short one would keep the timers that derive from it firing.
     package mutating func leaseDuration() throws(WireFormatError) -> Duration {
         let duration = try self.elapsedDuration()
-        guard duration <= .seconds(3600) else { throw .tooLarge }
+        guard duration >= .seconds(1), duration <= .seconds(3600) else { throw .tooLarge }
         return duration
     }
 

@@ -183,7 +183,8 @@ struct EnvelopeEncodingTests {
     @Test(
         "S4: A heartbeat with an out-of-range lease duration is rejected",
         arguments: [
-            Duration.seconds(3601), .seconds(-1), .seconds(9_000_000_000),
+            Duration.seconds(3601), .seconds(-1), .seconds(9_000_000_000), .zero,
+            .milliseconds(999),
         ])
     func rejectsInvalidLease(leaseDuration: Duration) {
         var heartbeat = EncodingSamples.heartbeat
