@@ -15,9 +15,10 @@ struct ClientLockTests {
     /// Runs `body` with a new server and client, and then checks that no lock holder or waiter
     /// remains.
     private static func withClient(
+        leaseDuration: Duration = SingleHostCluster.longLease,
         _ body: (TestServer, HoldfastClient) async throws -> Void
     ) async throws {
-        let server = try TestServer()
+        let server = try TestServer(leaseDuration: leaseDuration)
         defer { server.stop() }
         try await body(server, HoldfastClient(socket: server.socket))
         try await server.waitForParticipants(0)
@@ -184,7 +185,8 @@ struct ClientLockTests {
         "A holder is told if the restarted agent does not respond, and keeps its connection",
         .gateOnly)
     func holderReconnectsWithoutTimeout() async throws {
-        try await Self.withClient { server, _ in
+        let lease = Duration.seconds(20)
+        try await Self.withClient(leaseDuration: lease) { server, _ in
             let holdfast = HoldfastClient(socket: server.socket, timeout: .seconds(5))
             let (isHeld, mayFinish) = (AsyncLatch(), AsyncLatch())
             // Use a dedicated executor. The request could time out while other tests occupy the
@@ -202,8 +204,8 @@ struct ClientLockTests {
             try await server.waitUntil("the holder to reconnect") { _ in
                 server.lockRequests.count == 2
             }
-            // Longer than the client's timeout for any other response.
-            try await Task.sleep(for: .seconds(6))
+            // Until the hard deadline, which is later than the client's timeout for any other response.
+            try await Task.sleep(for: lease * 0.7)
             #expect(server.lockRequests.count == 2)
             #expect(try server.participants().count == 1)
             server.restore(.acquireLock)

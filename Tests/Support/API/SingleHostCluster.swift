@@ -43,11 +43,13 @@ package final class SingleHostCluster: Sendable {
     ///   - fakeGuard: The guard. With a guard, the host runs jobs and sequences, and this
     ///     initializer also waits for its lease.
     ///   - clock: The path of a file that simulates the virtual machine's clock device.
+    ///   - leaseDuration: The duration of the host's lease.
     /// - Throws: An error if the store cannot be opened or the cluster does not form in time.
     package init(
         host: HostName = SingleHostCluster.host, cluster: String? = "test",
         directory: String? = nil,
-        fakeGuard: FakeGuard? = nil, clock: String? = nil
+        fakeGuard: FakeGuard? = nil, clock: String? = nil,
+        leaseDuration: Duration = SingleHostCluster.longLease
     ) throws {
         let isTemporary = directory == nil
         let directory = try directory ?? TemporaryTestDirectory.make("daemon-test")
@@ -76,7 +78,7 @@ package final class SingleHostCluster: Sendable {
         // A restarted agent must not repeat the random choices of its predecessor (P2).
         let seed: UInt64 = isRestart ? .random(in: 2...UInt64.max) : 1
         let health = try self.driverLoop.submit {
-            let settings = Self.settings(of: host, incarnation: seed)
+            let settings = Self.settings(of: host, incarnation: seed, leaseDuration: leaseDuration)
             let node = Node(
                 settings: settings, durable: durable, randomness: SeededRandom(seed: seed),
                 now: NodeDriver.now())
@@ -217,15 +219,20 @@ package final class SingleHostCluster: Sendable {
             lease: .defaults())
     }
 
-    /// Returns node settings that give each request one minute, so that a slow disk does not fail a
-    /// test.
+    /// The default duration of the lease.
     ///
     /// Without a guard, the host never considers itself to have a quorum, and would fail requests
     /// after two heartbeat intervals. The long lease makes that interval long.
-    private static func settings(of host: HostName, incarnation: UInt64) -> NodeSettings {
+    package static let longLease = Duration.seconds(180)
+
+    /// Returns node settings that give each request one minute, so that a slow disk does not fail a
+    /// test.
+    private static func settings(
+        of host: HostName, incarnation: UInt64, leaseDuration: Duration
+    ) -> NodeSettings {
         var settings = NodeSettings(
             host: host, incarnation: incarnation, labels: [], address: "",
-            lease: .defaults(leaseDuration: .seconds(180)))
+            lease: .defaults(leaseDuration: leaseDuration))
         settings.requestTimeout = .seconds(60)
         return settings
     }

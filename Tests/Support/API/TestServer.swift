@@ -38,6 +38,7 @@ package final class TestServer: Sendable {
     private let dataDirectory: String
     private let access: APIAuthorizationPolicy
     private let limits: APILimits
+    private let leaseDuration: Duration
     private let agent = Mutex<Agent?>(nil)
 
     /// Starts the agent, and waits until it can run jobs.
@@ -45,20 +46,22 @@ package final class TestServer: Sendable {
     /// If `isInCluster` is `false`, the host has not created or joined a cluster yet.
     package init(
         access: APIAuthorizationPolicy? = nil, limits: APILimits = APILimits(),
-        isInCluster: Bool = true
+        isInCluster: Bool = true, leaseDuration: Duration = SingleHostCluster.longLease
     ) throws {
         self.directory = try TemporaryTestDirectory.make("api")
         self.dataDirectory = try TemporaryTestDirectory.make("api-data", inMemory: true)
         self.socket = self.directory + "/holdfast.sock"
         self.access = access ?? APIAuthorizationPolicy(agentUserID: getuid())
         self.limits = limits
+        self.leaseDuration = leaseDuration
         try self.start(cluster: isInCluster ? "dev" : nil)
     }
 
     private func start(cluster name: String?) throws {
         let host = try HostName("h1")
         let cluster = try SingleHostCluster(
-            host: host, cluster: name, directory: self.dataDirectory, fakeGuard: self.fakeGuard)
+            host: host, cluster: name, directory: self.dataDirectory, fakeGuard: self.fakeGuard,
+            leaseDuration: self.leaseDuration)
         let state: NIOLoopBound<State> = try cluster.run { node, promise in
             let configuration = HostConfiguration(
                 name: host, dataDirectory: self.dataDirectory + "/data",
