@@ -26,7 +26,8 @@ extension EndToEndTests {
         private static let putIntervalSeconds = 0.05
 
         private struct CompletedPut: Sendable {
-            var entry: EntryID
+            /// Both the key and the value.
+            var text: String
             var startTime: Double
             var latency: Double
         }
@@ -49,10 +50,10 @@ extension EndToEndTests {
                     "PUT /v1/kv/default/\(text) HTTP/1.1\r\nHost: a\r\nContent-Length: \(body.count)\r\n\r\n\(body)"
                 )
                 if response == nil { connection = nil }
-                if let key = try? Key(text), response?.hasPrefix("HTTP/1.1 200") == true {
+                if response?.hasPrefix("HTTP/1.1 200") == true {
                     puts.append(
                         CompletedPut(
-                            entry: EntryID(key: key), startTime: startTime,
+                            text: text, startTime: startTime,
                             latency: MonotonicClock.now() - startTime))
                 }
                 MonotonicClock.sleep(
@@ -126,12 +127,13 @@ extension EndToEndTests {
                 // On a busy machine, a few readers would spend minutes waiting for a processor.
                 let (readerCount, readStart) = (written.count, MonotonicClock.now())
                 let readers = ThreadGroup(readerCount) { reader in
-                    stride(from: reader, to: puts.count, by: readerCount).filter { index in
-                        (try? clients[reader % clients.count].send(
-                            EndpointRequest(
-                                .getEntry, puts[index].entry.bucket.text, puts[index].entry.key.text
-                            )))?.text
-                            != puts[index].entry.key.text
+                    let connection = try? RawConnection(
+                        path: clients[reader % clients.count].address)
+                    return stride(from: reader, to: puts.count, by: readerCount).filter { index in
+                        let text = puts[index].text
+                        return connection?.sendRequest(
+                            "GET /v1/kv/default/\(text) HTTP/1.1\r\nHost: a\r\n\r\n"
+                        )?.contains(#""text":"\#(text)""#) != true
                     }.count
                 }
                 #expect(readers.join().reduce(0, +) == 0)
