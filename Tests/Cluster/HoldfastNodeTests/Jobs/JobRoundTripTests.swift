@@ -19,7 +19,7 @@ import Testing
 struct JobRoundTripTests {
     private typealias Jobs = [(key: Key, spec: JobSpec)]
 
-    private static let seeds: ClosedRange<UInt64> = ReleaseGate.isRunning ? 1...10 : 1...2
+    private static let seeds: ClosedRange<UInt64> = ReleaseGate.isRunning ? 1...10 : 1...1
     private static let jobsPerSeed = 8
 
     private let a = name("a")

@@ -1,6 +1,7 @@
 import HoldfastCore
 import HoldfastPaxos
 import HoldfastRecords
+import TestSupport
 import Testing
 
 @testable import HoldfastNode
@@ -40,7 +41,7 @@ struct BackupTests {
     /// Each link between two hosts has a different latency.
     @Test(
         "R5: A backup contains a prefix of a series of writes, without gaps",
-        arguments: 0..<24)
+        arguments: UInt64(0)..<(ReleaseGate.isRunning ? 24 : 6))
     func backupIsPointInTime(seed: UInt64) throws {
         var cluster = try self.populatedCluster()
         cluster.latency = { from, to in

@@ -19,13 +19,30 @@ import Testing
 struct TestCluster {
     /// The agent, disk and guard of one simulated host.
     struct Host {
-        var node: Node?
         var disk: DurableAcceptorState
         var guardProcess: FakeGuard? = FakeGuard()
         /// The agent's incarnation number.
         ///
         /// Pending events for an earlier incarnation are dropped.
         var incarnation: UInt64 = 1
+        fileprivate var storage = NodeStorage(nil)
+
+        var node: Node? {
+            get { self.storage.node }
+            _modify {
+                if !isKnownUniquelyReferenced(&self.storage) {
+                    self.storage = NodeStorage(self.storage.node)
+                }
+                yield &self.storage.node
+            }
+        }
+    }
+
+    /// Keeps a node on the heap, because unoptimized code copies the whole host for each lookup.
+    fileprivate final class NodeStorage {
+        var node: Node?
+
+        init(_ node: Node?) { self.node = node }
     }
 
     private enum Action {
@@ -463,10 +480,9 @@ struct TestCluster {
 
     private mutating func step(_ host: HostName, _ event: NodeEvent) {
         let time = self.currentTime(of: host)
-        let before = self.hosts[host]?.node?.visitCount ?? 0
-        guard let effects = self.hosts[host]?.node?.receive(event, at: time) else { return }
-        self.maxExaminedPerStep = max(
-            self.maxExaminedPerStep, (self.hosts[host]?.node?.visitCount ?? 0) - before)
+        guard let (effects, visits) = self.hosts[host]?.node?.countVisits(of: event, at: time)
+        else { return }
+        self.maxExaminedPerStep = max(self.maxExaminedPerStep, visits)
         self.maxEffectsPerStep = max(self.maxEffectsPerStep, effects.count)
         for case .write(let writes, _) in effects {
             let count = writes.count { if case .dropped = $0 { true } else { false } }
@@ -586,6 +602,17 @@ struct TestCluster {
         for (key, count) in runners.sorted(by: { $0.key < $1.key }) {
             #expect(count == 1, "two copies of \(key)")
         }
+    }
+}
+
+extension Node {
+    /// Receives an event, and returns its effects and the number of records that it examined.
+    fileprivate mutating func countVisits(
+        of event: NodeEvent, at time: EventTime
+    ) -> ([NodeEffect], Int) {
+        let before = self.visitCount
+        let effects = self.receive(event, at: time)
+        return (effects, self.visitCount - before)
     }
 }
 
