@@ -1,4 +1,5 @@
 import CCap
+import CHoldfastLinux
 import HoldfastCore
 import HoldfastGuardCore
 import HoldfastLinux
@@ -18,6 +19,9 @@ package enum GuardProgram {
             return 0
         }
         CurrentProcess.resetChildSignal()
+        // Unless the threshold is fixed, glibc raises it after a large array is freed. Later arrays
+        // then leave holes in the heap, which stay resident because the guard locks its memory.
+        mallopt(M_MMAP_THRESHOLD, 128 << 10)
         do {
             switch try GuardOptions.parse(Array(arguments.dropFirst())) {
             case .help: CurrentProcess.writeOutput(GuardOptions.help)
