@@ -67,7 +67,7 @@ struct DoctorCommand: ParsableCommand {
             // The file of a remote agent is not on this machine.
             if (try? self.connection.localClient(for: "check")) != nil {
                 file = status.configurationFile
-                probe.replacedFiles = (try? self.jobs(on: status.host)).map(ReplacedFileScan.init)
+                probe.replacedFiles = (try? self.jobs(on: status.host)).map { .init(jobs: $0) }
             }
             do {
                 probe.engine = try self.connection.client().send(.checkEngine).findings

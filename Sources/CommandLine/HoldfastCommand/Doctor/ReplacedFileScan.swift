@@ -9,11 +9,12 @@ package struct ReplacedFileScan: Equatable, Sendable {
     package private(set) var isComplete = true
 
     /// The directories in which programs create and delete code of their own.
-    private static let temporaryPrefixes = "/memfd: /SYSV /dev/ /run/ /tmp/ /var/tmp/".split(
-        separator: " ")
+    package static let temporaryPrefixes = [
+        "/memfd:", "/SYSV", "/dev/", "/run/", "/tmp/", "/var/tmp/",
+    ]
 
     /// Examines the main processes in `jobs`, and their descendants.
-    package init(jobs: [Int32: String]) {
+    package init(jobs: [Int32: String], ignoring prefixes: [String] = Self.temporaryPrefixes) {
         var matches = glob_t()
         defer { globfree(&matches) }
         guard !jobs.isEmpty, glob("/proc/[0-9]*", 0, nil, &matches) == 0 else { return }
@@ -30,7 +31,8 @@ package struct ReplacedFileScan: Equatable, Sendable {
                 if errno == EACCES { self.isComplete = false }
                 continue
             }
-            self.files[job] = map.split(separator: "\n").lazy.compactMap(Self.replacedFile).first
+            self.files[job] = map.split(separator: "\n").lazy.compactMap(Self.replacedFile)
+                .first { path in !prefixes.contains { path.starts(with: $0) } }
         }
     }
 
@@ -41,7 +43,6 @@ package struct ReplacedFileScan: Equatable, Sendable {
             line.split(separator: " ").dropFirst().first?.contains("x") == true
         else { return nil }
         let path = line.dropLast(suffix.count).drop { $0 != "/" }
-        return path.isEmpty || Self.temporaryPrefixes.contains { path.starts(with: $0) }
-            ? nil : String(path)
+        return path.isEmpty ? nil : String(path)
     }
 }

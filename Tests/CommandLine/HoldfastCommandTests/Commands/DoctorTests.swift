@@ -86,9 +86,7 @@ struct DoctorTests {
 
     @Test("A job is named if one of its processes uses a replaced file")
     func replacedFile() throws {
-        // The scan ignores temporary directories.
-        let program =
-            FileManager.default.currentDirectoryPath + "/.build/replaced-" + UUID().uuidString
+        let program = "/tmp/holdfast-replaced-" + UUID().uuidString
         try Data(contentsOf: URL(fileURLWithPath: "/bin/sh")).write(
             to: URL(fileURLWithPath: program))
         defer { unlink(program) }
@@ -102,10 +100,13 @@ struct DoctorTests {
         try #require(!output.fileHandleForReading.availableData.isEmpty)
 
         var probe = Self.healthyProbe
-        probe.replacedFiles = ReplacedFileScan(jobs: [process.processIdentifier: "web"])
+        let jobs = [process.processIdentifier: "web"]
+        probe.replacedFiles = ReplacedFileScan(jobs: jobs, ignoring: [])
         #expect(Self.states(probe)["libraries"] == .ok)
         unlink(program)
-        probe.replacedFiles = ReplacedFileScan(jobs: [process.processIdentifier: "web"])
+        #expect(ReplacedFileScan(jobs: jobs).files.isEmpty, "The file is in a temporary directory.")
+        probe.replacedFiles = ReplacedFileScan(
+            jobs: jobs, ignoring: ReplacedFileScan.temporaryPrefixes.filter { $0 != "/tmp/" })
         #expect(
             probe.findings.last?.found
                 == "'web' still uses \(program), which was replaced or deleted")
