@@ -28,7 +28,9 @@ struct SystemCallTests: GuardSuite {
     private static func exercise(_ harness: GuardHarness) throws {
         let agent = try harness.connect()
         defer { agent.close() }
-        try agent.startSession()
+        // Each call waits for the tracer, which lacks the guard's priority. A freeze without cgroups
+        // scans all processes, and the kernel timer kills a guard that is late with it (G4).
+        try agent.startSession(wakeUpDelay: .seconds(30))
         var missing = LaunchSpecs.shell("missing", "")
         missing.executable = "/nonexistent"
         let daemon = LaunchSpecs.shell("daemon", "(setsid sleep 100 &); sleep 0.05")
