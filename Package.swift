@@ -325,7 +325,7 @@ let package = Package(
             "Consensus/HoldfastEngineTests",
             [
                 "ClusterHarness", "HoldfastEngine", "HoldfastEtcd", "HoldfastPostgreSQL",
-                "HoldfastStoreSettings", "MemoryStore", nioPosix,
+                "HoldfastStoreSettings", "MemoryStore", nioCore, nioPosix,
             ]),
         tests("Cluster/HoldfastRecordsTests", ["HoldfastCore", "HoldfastRecords"]),
         tests(

@@ -1,3 +1,4 @@
+import Glibc
 import HoldfastAddresses
 import HoldfastEngine
 import HoldfastStoreSettings
@@ -19,6 +20,8 @@ final class EtcdConnection {
 
     private let endpoint: EtcdSettings.Endpoint
     private let channel: any Channel
+    /// A closed channel has no handlers, but this one still knows why it was closed.
+    private let collector: NIOLoopBound<ResponseCollector>
 
     /// Connects to a member.
     ///
@@ -29,6 +32,23 @@ final class EtcdConnection {
     ) throws(StoreError) {
         self.endpoint = endpoint
         let context = endpoint.usesTLS ? try Self.context(settings) : nil
+        do {
+            (self.channel, self.collector) = try loop.flatSubmit {
+                Self.connect(to: endpoint, context, by: deadline, on: loop).flatMapThrowing {
+                    let handler = try $0.pipeline.syncOperations.handler(
+                        type: ResponseCollector.self)
+                    return ($0, NIOLoopBound(handler, eventLoop: loop))
+                }
+            }.wait()
+        } catch {
+            throw Self.explain(error, endpoint)
+        }
+    }
+
+    private static func connect(
+        to endpoint: EtcdSettings.Endpoint, _ context: NIOSSLContext?, by deadline: NIODeadline,
+        on loop: any EventLoop
+    ) -> EventLoopFuture<any Channel> {
         let address = endpoint.address
         let bootstrap = ClientBootstrap(group: loop)
             .connectTimeout(deadline - .now())
@@ -43,14 +63,8 @@ final class EtcdConnection {
                     try pipeline.addHandler(ResponseCollector())
                 }
             }
-        let connecting =
-            address.map { bootstrap.connect(host: $0.host, port: Int($0.port)) }
+        return address.map { bootstrap.connect(host: $0.host, port: Int($0.port)) }
             ?? bootstrap.connect(unixDomainSocketPath: endpoint.socketPath)
-        do {
-            self.channel = try connecting.wait()
-        } catch {
-            throw Self.explain(error, endpoint)
-        }
     }
 
     deinit { self.channel.close(promise: nil) }
@@ -65,7 +79,7 @@ final class EtcdConnection {
         -> EventLoopFuture<Response>
     {
         let endpoint = self.endpoint
-        let channel = self.channel
+        let (channel, collector) = (self.channel, self.collector)
         var headers = HTTPHeaders([("Host", self.endpoint.address?.description ?? "localhost")])
         headers.add(name: "Content-Length", value: "\(body?.utf8.count ?? 0)")
         if let token { headers.add(name: "Authorization", value: token) }
@@ -77,10 +91,7 @@ final class EtcdConnection {
             let timeout = channel.eventLoop.scheduleTask(deadline: deadline) {
                 promise.fail(ChannelError.connectTimeout(.zero))
             }
-            let pipeline = channel.pipeline.syncOperations
-            if let collector = try? pipeline.handler(type: ResponseCollector.self) {
-                collector.expect(promise)
-            }
+            collector.value.expect(promise)
             channel.write(HTTPClientRequestPart.head(head), promise: nil)
             channel.write(HTTPClientRequestPart.body(.byteBuffer(buffer)), promise: nil)
             channel.writeAndFlush(HTTPClientRequestPart.end(nil)).cascadeFailure(to: promise)
@@ -176,7 +187,7 @@ final class EtcdConnection {
                     advice: "correct 'engine.etcd.endpoints'")
             }
             return Self.explain(cause.error, endpoint)
-        case let error as IOError:
+        case let error as IOError where ![ECONNRESET, EPIPE].contains(error.errnoCode):
             return StoreError(
                 "cannot reach etcd at \(endpoint): \(Errno(rawValue: error.errnoCode).fragment)",
                 advice: check)
@@ -235,7 +246,7 @@ private final class ResponseCollector: ChannelInboundHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        self.failure = error
+        self.failure = self.failure ?? error
         self.promise.take()?.fail(error)
         context.close(promise: nil)
     }
