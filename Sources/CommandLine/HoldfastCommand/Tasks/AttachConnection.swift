@@ -54,14 +54,15 @@ final class AttachConnection: Sendable {
     /// Connects to the agent without sending anything.
     init(_ client: HoldfastClient) throws(Failure) {
         let (remote, inbox) = (client.remote, self.inbox)
-        let bootstrap = ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
-            .connectTimeout(.seconds(5))
+        let loop = MultiThreadedEventLoopGroup.singleton.next()
         do {
-            let channel =
-                try remote.map { try bootstrap.connect($0, adding: inbox).wait() }
-                ?? bootstrap.channelInitializer { $0.pipeline.addHandler(inbox) }
-                .connect(unixDomainSocketPath: client.address).wait()
-            self.channel = channel
+            // On the loop, the inbox is added before the connection can have any event.
+            self.channel = try loop.flatSubmit {
+                let bootstrap = ClientBootstrap(group: loop).connectTimeout(.seconds(5))
+                return remote.map { bootstrap.connect($0, adding: inbox) }
+                    ?? bootstrap.channelInitializer { $0.pipeline.addHandler(inbox) }
+                    .connect(unixDomainSocketPath: client.address)
+            }.wait()
         } catch {
             throw .interrupted
         }
