@@ -32,9 +32,13 @@ package final class HTTPExchange: Sendable {
     private let channel: any Channel
     private let handler: NIOLoopBound<HTTPExchangeHandler>
 
-    private init(_ channel: any Channel, _ handler: NIOLoopBound<HTTPExchangeHandler>) {
+    /// Takes over a channel, in the iteration of its event loop in which it has connected.
+    ///
+    /// The resolver may try several addresses at once, so each channel has its own handler.
+    private init(_ channel: any Channel) throws {
+        let handler = try channel.pipeline.syncOperations.handler(type: HTTPExchangeHandler.self)
         self.channel = channel
-        self.handler = handler
+        self.handler = NIOLoopBound(handler, eventLoop: channel.eventLoop)
     }
 
     deinit { self.channel.close(promise: nil) }
@@ -84,9 +88,8 @@ package final class HTTPExchange: Sendable {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         do {
             return try await loop.flatSubmit {
-                let handler = NIOLoopBound(HTTPExchangeHandler(request), eventLoop: loop)
-                return Self.bootstrap(handler, on: loop) { SentRequest.DiscardingHandler() }
-                    .withConnectedSocket(descriptor).map { HTTPExchange($0, handler) }
+                Self.bootstrap(request, on: loop) { SentRequest.DiscardingHandler() }
+                    .withConnectedSocket(descriptor).flatMapThrowing { try HTTPExchange($0) }
             }.get()
         } catch {
             throw .connectionLost("\(error)")
@@ -99,24 +102,23 @@ package final class HTTPExchange: Sendable {
     private static func connect(
         _ request: Request, at socket: String, or remote: RemoteEndpoint?, on loop: any EventLoop
     ) -> EventLoopFuture<HTTPExchange> {
-        let handler = NIOLoopBound(HTTPExchangeHandler(request), eventLoop: loop)
-        let bootstrap = Self.bootstrap(handler, on: loop) {
+        let bootstrap = Self.bootstrap(request, on: loop) {
             try remote?.makeTLSHandler()
                 ?? AbstractSocketBindHandler(lockingFor: request.lockHolder)
         }
         let connecting =
             remote.map { bootstrap.connect(host: $0.host, port: $0.port) }
             ?? bootstrap.connect(unixDomainSocketPath: socket)
-        return connecting.map { HTTPExchange($0, handler) }
+        return connecting.flatMapThrowing { try HTTPExchange($0) }
     }
 
     /// Returns a bootstrap whose pipeline has a transport handler between the socket and HTTP.
     private static func bootstrap(
-        _ handler: NIOLoopBound<HTTPExchangeHandler>, on loop: any EventLoop,
+        _ request: Request, on loop: any EventLoop,
         makeTransportHandler: @escaping @Sendable () throws -> any ChannelHandler
     ) -> ClientBootstrap {
         ClientBootstrap(group: loop)
-            .connectTimeout(TimeAmount(Self.connectTimeout(for: handler.value.request)))
+            .connectTimeout(TimeAmount(Self.connectTimeout(for: request)))
             .channelOption(.autoRead, value: false)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
@@ -124,7 +126,7 @@ package final class HTTPExchange: Sendable {
                     try pipeline.addHandler(SocketShutdownHandler())
                     try pipeline.addHandler(makeTransportHandler())
                     try pipeline.addHTTPClientHandlers(leftOverBytesStrategy: .dropBytes)
-                    try pipeline.addHandler(handler.value)
+                    try pipeline.addHandler(HTTPExchangeHandler(request))
                 }
             }
     }

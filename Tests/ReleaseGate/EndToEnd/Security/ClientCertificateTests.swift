@@ -9,6 +9,42 @@ extension EndToEndTests {
     @Suite("Client certificates")
     struct ClientCertificateTests {
         @Test(
+            "A client uses the second address of a name if the first one is silent",
+            .enabled(if: geteuid() == 0, "needs a mount namespace"), .timeLimit(.minutes(3)))
+        func secondAddress() throws {
+            try Cluster.run(Cluster.Options(size: 1)) { cluster in
+                let (host, port) = (cluster.hosts[0], try FreePorts.find(1)[0])
+                let make = TestPrograms.examples + "/certificates/make"
+                try cluster.expectCommand(
+                    """
+                    \(make) api DNS:api.test && \(make) ci &&
+                    chown -R \(TestAccount.agent.name): api && chmod 644 ca.pem
+                    """)
+                let api = """
+                    api: {listen: "127.0.0.2:\(port)", certificate: ../api/cert.pem, key: ../api/key.pem,
+                      client_ca: ../ca.pem, roles: {ci: operator}}
+                    """
+                try TestFile.write(
+                    cluster.configuration(of: host, appending: api), to: host.configurationPath)
+                try cluster.start()
+                // A listener with a full backlog ignores further connection attempts.
+                try cluster.expectCommand(
+                    """
+                    printf '127.0.0.%s api.test\\n' 1 2 >hosts
+                    export HOLDFAST_CERTIFICATES=ci HOLDFAST_ADDRESS=https://api.test:\(port)
+                    RESOLV_MULTI=on unshare --mount python3 -c '
+                    import socket, subprocess, sys
+                    silent = socket.create_server(("127.0.0.1", \(port)), backlog=0)
+                    waiting = socket.create_connection(silent.getsockname())
+                    sys.exit(subprocess.call(["bash", "-ec", sys.argv[1]]))' '
+                    mount --bind hosts /etc/hosts
+                    holdfast kv put large "$(printf %60000s end)" >/dev/null
+                    holdfast kv get large | holdfast run count --attach --directory / -- tr -d " "'
+                    """, prints: "end")
+            }
+        }
+
+        @Test(
             "A certificate grants only its role's access, and other clients get none",
             .timeLimit(.minutes(3)))
         func rolesLimitAccess() throws {
