@@ -169,6 +169,12 @@ final class EtcdConnection {
     private static let healthAdvice =
         "check that etcd is running and has a leader, and the network to it"
 
+    /// Parts of BoringSSL's names for the TLS alerts with which a peer rejects a certificate.
+    private static let certificateAlerts = [
+        "ALERT_BAD_CERTIFICATE", "ALERT_UNSUPPORTED_CERTIFICATE", "ALERT_CERTIFICATE_",
+        "ALERT_UNKNOWN_CA", "CERTIFICATE_REQUIRED",
+    ]
+
     static func timeout(at endpoint: EtcdSettings.Endpoint) -> StoreError {
         StoreError("etcd at \(endpoint) did not respond in time", advice: Self.healthAdvice)
     }
@@ -199,7 +205,7 @@ final class EtcdConnection {
             return StoreError(
                 "the certificate of etcd at \(endpoint) is not trusted, or has expired",
                 advice: "set 'engine.etcd.ca' to the CA that signed it")
-        case _ where text.contains("_ALERT_") || text.contains("CERTIFICATE_REQUIRED"):
+        case _ where Self.certificateAlerts.contains(where: text.contains):
             return StoreError(
                 "etcd at \(endpoint) did not accept this host's client certificate",
                 advice: "set 'engine.etcd.certificate' and 'key' to a pair that etcd trusts")

@@ -12,15 +12,15 @@ struct EtcdConnectionTests {
     private final class RejectingHandler: ChannelInboundHandler, Sendable {
         typealias InboundIn = ByteBuffer
 
-        private let resets: Bool
+        private let alert: UInt8?
 
-        init(resets: Bool) { self.resets = resets }
+        init(alert: UInt8?) { self.alert = alert }
 
         func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-            guard self.resets else {
-                // A record with the fatal alert bad_certificate (RFC 8446, section 6).
-                let alert = ByteBuffer(bytes: [21, 3, 3, 0, 2, 2, 42])
-                return context.channel.writeAndFlush(alert, promise: nil)
+            if let alert = self.alert {
+                // A record with a fatal alert (RFC 8446, section 6).
+                let record = ByteBuffer(bytes: [21, 3, 3, 0, 2, 2, alert])
+                return context.channel.writeAndFlush(record, promise: nil)
             }
             _ = (context.channel as? any SocketOptionProvider)?.setSoLinger(
                 .init(l_onoff: 1, l_linger: 0))
@@ -30,11 +30,18 @@ struct EtcdConnectionTests {
 
     @Test(
         "A handshake that fails before the first request is explained",
-        arguments: [(false, "did not accept this host's client"), (true, "closed the connection")])
-    func earlyFailure(resets: Bool, reason: String) async throws {
+        arguments: [
+            (42, "did not accept this host's client"),  // bad_certificate
+            (45, "did not accept this host's client"),  // certificate_expired
+            (48, "did not accept this host's client"),  // unknown_ca
+            (116, "did not accept this host's client"),  // certificate_required
+            (70, "closed the connection"),  // protocol_version
+            (nil, "closed the connection"),
+        ] as [(UInt8?, String)])
+    func earlyFailure(alert: UInt8?, reason: String) async throws {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         let server = try await ServerBootstrap(group: loop)
-            .childChannelInitializer { $0.pipeline.addHandler(RejectingHandler(resets: resets)) }
+            .childChannelInitializer { $0.pipeline.addHandler(RejectingHandler(alert: alert)) }
             .bind(host: "127.0.0.1", port: 0).get()
         defer { server.close(promise: nil) }
         let port = try #require(server.localAddress?.port)
