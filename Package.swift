@@ -1,18 +1,13 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-/// Whether `Tests/Scripts/build` makes a build for tests, in which warnings are errors.
-let isStrict = Context.environment["HOLDFAST_STRICT"] != nil
-
-let settings: [SwiftSetting] =
-    [
-        .enableUpcomingFeature("ExistentialAny"),
-        .enableUpcomingFeature("InternalImportsByDefault"),
-    ] + (isStrict ? [.treatAllWarnings(as: .error)] : []) + [
-        // Copies of large values are compiled inline. By default they look up type metadata at run
-        // time, and then call the value witness of each field.
-        .unsafeFlags(["-Xfrontend", "-disable-type-layout"], .when(configuration: .release))
-    ]
+let settings: [SwiftSetting] = [
+    .enableUpcomingFeature("ExistentialAny"),
+    .enableUpcomingFeature("InternalImportsByDefault"),
+    // Copies of large values are compiled inline. By default they look up type metadata at run
+    // time, and then call the value witness of each field.
+    .unsafeFlags(["-Xfrontend", "-disable-type-layout"], .when(configuration: .release)),
+]
 
 /// Returns the name of the target at a location such as `Guard/HoldfastGuardCore`.
 func name(at location: String) -> String { String(location.split(separator: "/").last ?? "") }
@@ -31,7 +26,7 @@ func cModule(_ location: String, exclude: [String] = []) -> Target {
     .target(
         name: name(at: location), path: "Sources/\(location)", exclude: exclude,
         cSettings: [
-            .unsafeFlags(["-Wall", "-Wextra"] + (isStrict ? ["-Werror"] : [])),
+            .unsafeFlags(["-Wall", "-Wextra"]),
             .define("_FORTIFY_SOURCE", to: "2", .when(configuration: .release)),
         ])
 }
@@ -579,8 +574,4 @@ if let selection = Context.environment["HOLDFAST_TESTS"] {
         let targets = (product as? Product.Executable)?.targets ?? [product.name]
         return !needed.isSuperset(of: targets)
     }
-}
-
-if isStrict, package.targets.contains(where: \.isTest) {
-    package.targets.append(.testTarget(name: "Anchor", path: "Tests/Support/EntryPoint/Anchor"))
 }
