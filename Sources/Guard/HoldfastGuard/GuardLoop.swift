@@ -189,6 +189,7 @@ final class GuardLoop {
             self.closeRetiredDescriptors()
             self.removeReleasedCgroups()
             self.checkSurvivorsIfDue()
+            self.reportUntaggedKill()
         }
         self.flushConnection()
         if let receiver = self.connection?.receiver, self.helpers.remove(receiver.processID) != nil

@@ -30,6 +30,8 @@ package enum GuardEvent: Hashable, Sendable {
     ///
     /// Each value that is present replaces the previous one.
     case measured(slot: Int, RunUsage)
+    /// An orphan was killed because nothing identified its run, which can be any live one (G6).
+    case untaggedProcessKilled
     /// The runner of a launch with a plan has sent a report.
     ///
     /// All reports follow `launched` and precede `mainExited`.

@@ -159,6 +159,7 @@ package struct GuardStateMachine: Hashable, Sendable {
         case .mainExited(let slot, let status, let isEmpty, let orphanCount):
             self.handleMainExited(slot, status, isEmpty: isEmpty, orphanCount, at: now)
         case .measured(let slot, let usage): self.handleMeasured(slot, usage)
+        case .untaggedProcessKilled: self.handleUntaggedProcessKilled()
         case .runner(let slot, let report): self.receive(report, from: slot, at: now)
         case .runnerClosed(let slot): self.handleRunnerClosed(slot, at: now)
         case .frozen(let slot): self.handleFrozen(slot, at: now) + self.confirmTrialFreeze(slot)

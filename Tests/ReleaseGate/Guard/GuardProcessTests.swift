@@ -290,11 +290,33 @@ struct GuardProcessTests: GuardSuite {
         try self.withGuard(.subreaper) { _, agent in
             try agent.startSession()
             let marker = Processes.uniqueMarker()
-            // Neither the session nor the environment of these processes identifies their run.
+            // Neither the session nor a tag of these processes identifies their run.
             let spec = LaunchSpecs.shell(
-                "a", "(env -i setsid sh -c 'sleep \(marker) & wait' &); sleep 0.3; exit 5")
+                "a",
+                "(env -i prlimit --locks=unlimited setsid sh -c 'sleep \(marker) & wait' &); "
+                    + "sleep 0.3; exit 5")
             try agent.send(.launch(spec))
-            #expect(try agent.waitForExit(of: spec.name).status == .exited(code: 5))
+            let exit = try agent.waitForExit(of: spec.name)
+            #expect(exit.status == .exited(code: 5) && exit.details.wasUntaggedProcessKilled)
+            #expect(Processes.matching(marker).isEmpty)
+        }
+    }
+
+    @Test("G6: A detached process stays with its run although its environment has no tag")
+    func subreaperKeepsDetachedProcess() throws {
+        try self.withGuard(.subreaper) { _, agent in
+            try agent.startSession()
+            let marker = Processes.uniqueMarker()
+            var spec = LaunchSpecs.shell("a", "env -i setsid -f sleep \(marker)")
+            spec.waitsForOrphans = true
+            try agent.send(.launch(spec))
+            // The end of another run causes a scan, and does not wait for the process.
+            let other = LaunchSpecs.shell("b", "sleep 0.5")
+            try agent.send(.launch(other))
+            #expect(try !agent.waitForExit(of: other.name).details.wasUntaggedProcessKilled)
+            #expect(Processes.matching(marker).count == 1)
+            try agent.send(.stop(spec.name, immediately: true))
+            #expect(try agent.waitForExit(of: spec.name).cause == .stopped)
             #expect(Processes.matching(marker).isEmpty)
         }
     }

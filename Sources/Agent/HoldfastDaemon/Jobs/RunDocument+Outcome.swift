@@ -33,7 +33,7 @@ extension RunDocument {
         }
         self.launchFailure = run.details.launchFailure.map(LaunchFailure.init)
         self.cause = Cause(run.cause, run.termination, run.details)
-        if run.cause != .stopped {
+        if run.cause != .stopped || run.details.wasUntaggedProcessKilled {
             self.message = run.explanation ?? self.message
         } else if run.details.wasKilledAfterGrace {
             // The reason `stopped` already says the rest.

@@ -18,6 +18,14 @@ extension RunOutcome.Cause {
     package func explanation(_ termination: RunOutcome.Termination, _ details: RunDetails)
         -> String?
     {
+        let cause = self.text(termination, details)
+        guard details.wasUntaggedProcessKilled else { return cause }
+        return (cause.map { $0 + "; " } ?? "")
+            + "a detached process, possibly of this run, was killed because it had reset its "
+            + "environment and its limits"
+    }
+
+    private func text(_ termination: RunOutcome.Termination, _ details: RunDetails) -> String? {
         let name: String
         switch self {
         case .spontaneous: return nil

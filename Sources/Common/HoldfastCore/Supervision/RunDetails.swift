@@ -24,6 +24,8 @@ package struct RunDetails: Hashable, Sendable {
     package var followsSignal = false
     /// What kept the job's command, or one of its hooks or probes, from being executed.
     package var launchFailure: LaunchFailureCause?
+    /// Whether the guard killed a process during the run because it could not tell whose it was (G6).
+    package var wasUntaggedProcessKilled = false
 
     package init(
         orphanCount: UInt32 = 0, message: String? = nil, lastLine: String? = nil,
@@ -56,6 +58,7 @@ extension ByteWriter {
             details.cpuMilliseconds != nil, details.peakMemoryBytes != nil, details.message != nil,
             details.lastLine != nil, details.orphanCount > 0, details.wasKilledAfterGrace,
             details.isExitCodeOverridden, details.followsSignal, details.launchFailure != nil,
+            details.wasUntaggedProcessKilled,
         ]
         self.writeVarint(flags.reversed().reduce(UInt64(0)) { $0 << 1 | ($1 ? 1 : 0) })
         if let time = details.cpuMilliseconds { self.writeVarint(time) }
@@ -73,7 +76,7 @@ extension ByteReader {
     /// - Throws: `WireFormatError` if they are malformed or too large.
     package mutating func runDetails() throws(WireFormatError) -> RunDetails {
         let flags = try self.varint()
-        guard flags < 1 << 9 else { throw .unknown }
+        guard flags < 1 << 10 else { throw .unknown }
         func has(_ bit: UInt8) -> Bool { flags >> bit & 1 == 1 }
         var details = RunDetails()
         if has(0) { details.cpuMilliseconds = try self.varint() }
@@ -88,6 +91,7 @@ extension ByteReader {
         details.isExitCodeOverridden = has(6)
         details.followsSignal = has(7)
         if has(8) { details.launchFailure = try self.tag(LaunchFailureCause.self) }
+        details.wasUntaggedProcessKilled = has(9)
         return details
     }
 

@@ -32,6 +32,19 @@ package struct RunEnvironmentTag: Hashable, Sendable {
     /// incarnation. The environment entry cannot be derived from it.
     package var rlimitValue: UInt64 { self.incarnation.map { 1 << 62 | $0 >> 32 } ?? 0 }
 
+    /// The bits of the limit in which the processes of a run have the low 30 bits of its launch number.
+    private static let launchBits: UInt64 = 0x3FFF_FFFF << 32
+
+    /// Returns the soft `RLIMIT_LOCKS` for the processes of one launch.
+    package func rlimitValue(launch number: Int32) -> UInt64 {
+        self.rlimitValue | UInt64(UInt32(bitPattern: number)) << 32 & Self.launchBits
+    }
+
+    /// Returns whether a soft `RLIMIT_LOCKS` is this guard's tag, of any launch.
+    func matches(rlimit value: UInt64) -> Bool {
+        self.rlimitValue != 0 && value & ~Self.launchBits == self.rlimitValue
+    }
+
     /// Gives the calling process the second form of the tag, unless its hard limit is lower.
     package func markCurrentProcess() {
         var limit = rlimit()

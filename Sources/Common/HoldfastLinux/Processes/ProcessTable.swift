@@ -259,8 +259,14 @@ package final class ProcessTable {
     ///
     /// It never blocks on the process.
     func hasRlimitTag(_ index: Int, of tag: RunEnvironmentTag) -> Bool {
-        tag.rlimitValue != 0
-            && holdfast_read_rlimit_tag(self.proc, self[index].processID) == tag.rlimitValue
+        tag.matches(rlimit: self.rlimitTag(index))
+    }
+
+    /// Returns the soft `RLIMIT_LOCKS` of a process, or 0 if it is unlimited or unknown.
+    ///
+    /// Reading it needs no privilege.
+    package func rlimitTag(_ index: Int) -> UInt64 {
+        holdfast_read_rlimit_tag(self.proc, self[index].processID)
     }
 
     /// Looks up the run of a process in its initial environment.

@@ -428,6 +428,8 @@ final class CgroupContainment: ContainmentStrategy {
             + self.escapedProcesses.processCount(child)
     }
 
+    func takeKilledOrphan() -> Int32? { self.escapedProcesses.takeKilledOrphan() }
+
     func checkForEscapes() { self.escapedProcesses.checkOrphans() }
 
     func escapeStatus(of child: SupervisedProcessTree) -> CgroupEscapeStatus {

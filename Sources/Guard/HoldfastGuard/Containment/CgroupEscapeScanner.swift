@@ -46,6 +46,7 @@ final class CgroupEscapeScanner {
     func forgetMainProcess(of child: SupervisedProcessTree) {
         self.scanner.forgetMainProcess(of: child)
     }
+    func takeKilledOrphan() -> Int32? { self.scanner.takeKilledOrphan() }
     func exemptSentinel(_ processID: Int32?) { self.scanner.exemptSentinel(processID) }
 
     func release(_ cgroup: ChildCgroup, processID: Int32) {

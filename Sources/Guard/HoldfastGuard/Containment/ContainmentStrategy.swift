@@ -45,6 +45,8 @@ protocol ContainmentStrategy: AnyObject {
     func forgetMainProcess(of child: SupervisedProcessTree)
     /// Returns the launch number of an orphan that has exited and is not reaped yet, if it is known.
     func launch(ofOrphan processID: Int32) -> Int32?
+    /// Returns the PID of an orphan that was killed since the last call because its run is unknown.
+    func takeKilledOrphan() -> Int32?
     /// Records the PID of the sentinel, which belongs to no run and must not be killed.
     ///
     /// Pass `nil` if there is no sentinel.

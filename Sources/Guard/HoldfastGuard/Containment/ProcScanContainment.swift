@@ -5,8 +5,8 @@ import HoldfastLinux
 /// Tracks process trees by scanning /proc, on hosts without writable cgroups.
 ///
 /// In the class `subreaper`, the guard adopts orphans. An orphan is assigned to a run by its
-/// process session or by the tag in its environment. An orphan with neither is killed during every
-/// scan, and no run counts as finished until it is gone. Processes in the guard's own session are
+/// process session or by either form of its tag. An orphan with none of these is killed and
+/// reported, and no run counts as finished until it is gone. Processes in the guard's own session are
 /// exempt, because they were started before this process executed the guard. In the class `group`,
 /// only the process group is tracked.
 ///
@@ -37,7 +37,9 @@ final class ProcScanContainment: ContainmentStrategy {
     /// cannot join an existing one.
     private let guardSession = CurrentProcess.session()
     private let guardTag: RunEnvironmentTag
-    private var launches: Set<Int32> = []
+    /// The live launch numbers, by the soft `RLIMIT_LOCKS` of their processes.
+    private var launches: [UInt64: Int32] = [:]
+    private var killedOrphan: Int32?
     /// Maps the PID of each main process to its launch number.
     ///
     /// An entry is removed when the process is reaped, because the kernel may then reuse the PID.
@@ -51,7 +53,7 @@ final class ProcScanContainment: ContainmentStrategy {
     private var sentinelID: Int32 = 0
     /// When each orphan's environment was first found to be unreadable.
     private var unreadableSince: [Int32: ClockReading] = [:]
-    /// The launch number from the tag in each orphan's environment, with the orphan's session at
+    /// The launch number from each orphan's tag, with the orphan's session at
     /// the time.
     private var orphanTags: [Int32: (launch: Int32, session: Int32)] = [:]
     /// The table indexes of the processes with each label, except `noRun`.
@@ -169,7 +171,8 @@ final class ProcScanContainment: ContainmentStrategy {
     func enablePlacementFallback() -> Bool { false }
 
     func register(_ child: SupervisedProcessTree) {
-        self.launches.insert(child.cgroup.launchNumber)
+        self.launches[self.guardTag.rlimitValue(launch: child.cgroup.launchNumber)] =
+            child.cgroup.launchNumber
         self.launchesByGroupID[child.processID] = child.cgroup.launchNumber
         if !child.hasExited { self.launchesByMainPID[child.processID] = child.cgroup.launchNumber }
     }
@@ -183,12 +186,18 @@ final class ProcScanContainment: ContainmentStrategy {
             ?? self.orphanTags[processID]?.launch
     }
 
+    private func isLive(_ launch: Int32) -> Bool {
+        self.launches[self.guardTag.rlimitValue(launch: launch)] == launch
+    }
+
+    func takeKilledOrphan() -> Int32? { self.killedOrphan.take() }
+
     func exemptSentinel(_ processID: Int32?) {
         self.sentinelID = processID ?? 0
     }
 
     func release(_ cgroup: ChildCgroup, processID: Int32) {
-        self.launches.remove(cgroup.launchNumber)
+        self.launches[self.guardTag.rlimitValue(launch: cgroup.launchNumber)] = nil
         // A later launch may have reused the PID.
         if self.launchesByMainPID[processID] == cgroup.launchNumber {
             self.launchesByMainPID[processID] = nil
@@ -349,15 +358,20 @@ final class ProcScanContainment: ContainmentStrategy {
         if let launch = self.launchesByMainPID[process.session] { return launch }
         let sessionLaunch = self.launchesByGroupID[process.session]
         if let cached = self.orphanTags[process.processID], cached.session == process.session,
-            self.launches.contains(cached.launch)
+            self.isLive(cached.launch)
         {
             return cached.launch
         }
         let now = Clocks.read()
         guard !now.hasReached(budget) else { return sessionLaunch ?? Self.anyRun }
+        // A process can clear its environment, and reading another user's needs CAP_SYS_PTRACE.
+        if let launch = self.launches[self.table.rlimitTag(index)] {
+            self.orphanTags[process.processID] = (launch, process.session)
+            return launch
+        }
         switch self.table.lookUpTag(index, self.guardTag) {
         case .run(let launch, let incarnation):
-            if incarnation == self.guardTag.incarnation, self.launches.contains(launch) {
+            if incarnation == self.guardTag.incarnation, self.isLive(launch) {
                 self.orphanTags[process.processID] = (launch, process.session)
                 return launch
             }
@@ -372,6 +386,9 @@ final class ProcScanContainment: ContainmentStrategy {
         if process.isExcluded { return nil }
         // Fail closed by killing a process that cannot be assigned to a run. The guard then adopts
         // its children and classifies them.
-        return process.isDead || self.table.signal(index, Self.sigkill) ? Self.anyRun : nil
+        guard !process.isDead else { return Self.anyRun }
+        guard self.table.signal(index, Self.sigkill) else { return nil }
+        if !process.isDying { self.killedOrphan = process.processID }
+        return Self.anyRun
     }
 }

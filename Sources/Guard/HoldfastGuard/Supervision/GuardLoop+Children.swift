@@ -151,7 +151,8 @@ extension GuardLoop {
         return try self.launcher.start(
             spec, in: placement, output: output,
             extraEnvironment: self.strategy.environmentTag(cgroup), runner: runner,
-            rlimitTag: self.tag.rlimitValue, before: deadline, watching: self.vmClock)
+            rlimitTag: self.tag.rlimitValue(launch: cgroup.launchNumber), before: deadline,
+            watching: self.vmClock)
     }
 
     /// Registers a forked child with the event loop, or kills it if it cannot be polled.
@@ -346,6 +347,7 @@ extension GuardLoop {
     /// whether the process tree is empty.
     private func reportExit(_ slot: Int, isEmpty: Bool) {
         guard let child = self.child(slot) else { return }
+        self.reportUntaggedKill()
         // G30: the run lasts until its address is gone.
         let isEmpty = isEmpty && self.releaseAddress(of: slot)
         if isEmpty { self.reportUsage(of: child, slot) }
@@ -373,6 +375,13 @@ extension GuardLoop {
     }
 
     // MARK: - Escaped processes
+
+    /// Records in the live runs that a scan has killed a process whose run is unknown (G6).
+    func reportUntaggedKill() {
+        guard let pid = self.strategy.takeKilledOrphan() else { return }
+        self.perform(self.machine.receive(.untaggedProcessKilled, at: Clocks.read()))
+        GuardLog.write("killed a detached process whose job is unknown", ["pid": "\(pid)"])
+    }
 
     func scheduleExitVerification(_ slot: Int) {
         guard self.child(slot)?.awaitsExitVerification == false else { return }

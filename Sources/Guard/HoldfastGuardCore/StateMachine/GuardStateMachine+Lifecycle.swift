@@ -63,6 +63,13 @@ extension GuardStateMachine {
         }
     }
 
+    mutating func handleUntaggedProcessKilled() -> [GuardEffect] {
+        for slot in self.runs.indices where self.runs[slot]?.attachment == nil {
+            self.runs[slot]?.details.wasUntaggedProcessKilled = true
+        }
+        return []
+    }
+
     mutating func handleMeasured(_ slot: Int, _ usage: RunUsage) -> [GuardEffect] {
         guard self.run(in: slot) != nil else { return [] }
         if let time = usage.cpuMicroseconds {
