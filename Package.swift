@@ -399,8 +399,8 @@ let package = Package(
             "CommandLine/HoldfastCommandTests",
             [
                 "HoldfastAddresses", "HoldfastAPI", "HoldfastAPISupport", "HoldfastCommand",
-                "HoldfastCore", "HoldfastGuardCore", "HoldfastJSON", "HoldfastRecords",
-                "HoldfastServer", "HoldfastSpec", nioHTTP, nioPosix,
+                "HoldfastCore", "HoldfastGuardCore", "HoldfastJSON", "HoldfastLinux",
+                "HoldfastRecords", "HoldfastServer", "HoldfastSpec", nioHTTP, nioPosix,
             ]),
         tests(
             "CommandLine/HoldfastImportTests",

@@ -67,6 +67,36 @@ struct SmokeTests {
         }
     }
 
+    @Test("Without cgroups, the cause is shown, and detached work finishes or its kill is reported")
+    func withoutCgroups() throws {
+        var options = Self.options
+        (options.size, options.containment) = (1, "subreaper")
+        try Cluster.runFormed(options) { cluster in
+            for command in ["status", "doctor"] {
+                try cluster.expectCommand(
+                    "holdfast \(command) --json; true", prints: "the guard has the option --contain"
+                )
+            }
+            try cluster.apply(
+                """
+                  kept:
+                    shell: env -i setsid -f sh -c 'sleep 1; echo finished'; sleep 0.3
+                    schedule: {cron: 0 0 29 2 *}
+                  killed:
+                    shell: >-
+                      env -i prlimit --locks=unlimited setsid -f sh -c 'echo; exec sleep 600' | read line
+                    schedule: {cron: 0 0 29 2 *}
+                """)
+            for job in ["kept", "killed"] {
+                try cluster.expectCommand("holdfast run-now \(job)")
+                try cluster.retryUntilSuccess("holdfast history \(job) | grep 'exited 0'")
+                let history = try cluster.expectCommand("holdfast history \(job)")
+                #expect(history.contains("detached") == (job == "killed"), "\(history)")
+            }
+            try cluster.retryUntilSuccess("holdfast logs kept | grep finished")
+        }
+    }
+
     @Test("Setup commands can be repeated, and no hint advises leaving the cluster")
     func repeatedSetup() throws {
         try Cluster.runFormed(Self.options) { cluster in

@@ -154,7 +154,7 @@ extension HoldfastError {
             self.init(
                 isForbidden ? .notPermitted : .unreachable,
                 message: "cannot reach the agent at \(socket)", cause: why,
-                hint: "start holdfastd or 'holdfast dev', or specify the agent's socket")
+                hint: "start Holdfast's service or 'holdfast dev', or specify the agent's socket")
         case .cancelled where request.isMutating:
             self.init(
                 .cancelled, outcome: .unknown, message: "the outcome of the request is unknown",

@@ -115,13 +115,6 @@ int holdfast_clock_is_synchronized(void) {
     return adjtimex(&clock) < 0 ? -errno : (clock.status & STA_UNSYNC) == 0;
 }
 
-int holdfast_has_pidfd(void) {
-    int descriptor = (int)syscall(SYS_pidfd_open, getpid(), 0);
-    if (descriptor < 0) return 0;
-    close(descriptor);
-    return 1;
-}
-
 int holdfast_become_subreaper(void) {
     return result_of(prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0));
 }

@@ -40,6 +40,10 @@ package enum GuardProgram {
     ) throws(GuardStartupError) {
         CurrentProcess.reserveStandardStreams()
         try Self.requireNotPID1()
+        if let missing = MissingKernelFeature.find() {
+            throw GuardStartupError(
+                missing.summary, why: missing.why, next: missing.next, missing.exitStatus)
+        }
         if options.exitsWithParent { CurrentProcess.exitWithParent() }
         let listener = try Self.listen(options)
         let loop: GuardLoop
@@ -52,7 +56,7 @@ package enum GuardProgram {
             Self.withTimeLimit { Self.killPreviousLockHolders(lockCgroups) }
             try CgroupContainment.killPreviousRuns(previousState.runsDirectory)
             let incarnation = CurrentProcess.randomBits()
-            let strategy = try ContainmentProbe.choose(
+            let (strategy, cgroupFailure) = try ContainmentProbe.choose(
                 options.containment,
                 RunEnvironmentTag(name: options.name, incarnation: incarnation),
                 after: RunEnvironmentTag(
@@ -83,8 +87,10 @@ package enum GuardProgram {
             let settings = GuardStateMachine.Settings(
                 incarnation: incarnation, containment: strategy.containment,
                 allowedUsers: options.allowedUsers)
+            var machine = GuardStateMachine(settings)
+            machine.cgroupFailure = cgroupFailure
             loop = try GuardLoop(
-                GuardStateMachine(settings), strategy: strategy, launcher: launcher,
+                machine, strategy: strategy, launcher: launcher,
                 listener: listener,
                 signals: signals,
                 setup: GuardProcessSettings(

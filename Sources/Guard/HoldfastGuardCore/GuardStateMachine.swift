@@ -120,6 +120,8 @@ package struct GuardStateMachine: Hashable, Sendable {
     var usedCapacity: Int {
         self.slotsByKey.count + self.slotsByNonce.count + self.exits.entries.count
     }
+    /// The text of `GuardHello.cgroupFailure`, of at most `Limits.runMessageBytes`.
+    package var cgroupFailure: String?
     package var containment: Containment { self.settings.containment }
     package var incarnation: UInt64 { self.settings.incarnation }
 
@@ -184,12 +186,13 @@ package struct GuardStateMachine: Hashable, Sendable {
         guard !self.isVMClone else { return [.disconnectAgent] }
         let live = self.runs.compactMap { run in run?.attachment == nil ? run : nil }
             .sorted { left, right in left.name < right.name }
-        let hello = GuardHello(
+        var hello = GuardHello(
             agentNumber: self.agentNumber, incarnation: self.settings.incarnation,
             containment: self.settings.containment, session: self.served?.session,
             isFenced: self.isFenced, isShuttingDown: self.shutdownState != .notRequested,
             retiredThrough: self.retiredThrough,
             runs: live.map { LiveRun(name: $0.name, processID: $0.jobID, isReady: $0.isReady) })
+        hello.cgroupFailure = self.cgroupFailure
         var effects: [GuardEffect] = [.report(.hello(hello))]
         for run in live {
             effects += run.reports

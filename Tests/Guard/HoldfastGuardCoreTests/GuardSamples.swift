@@ -87,6 +87,11 @@ enum GuardSamples {
     static let reports: [GuardReport] = [
         .hello(hello(runs: [])),
         .hello(hello(runs: [LiveRun(name: name, processID: 123)], session: nil)),
+        {
+            var hello = GuardSamples.hello(runs: [LiveRun(name: name, processID: 123)])
+            (hello.containment, hello.cgroupFailure) = (.subreaper, "cause; remedy")
+            return .hello(hello)
+        }(),
         .adopted(epoch: 7),
         .renewed(epoch: 7, sequence: 9, isFenced: true),
         .launched(name, processID: 4711),

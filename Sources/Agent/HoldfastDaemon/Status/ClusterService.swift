@@ -380,7 +380,9 @@ final class ClusterService {
             )
         }
         if let containment = status.containment, containment != .cgroup {
-            warnings.append(StatusDocument.warning(containment: "\(containment)"))
+            warnings.append(
+                StatusDocument.warning(containment: "\(containment)")
+                    + (status.cgroupFailure ?? "the guard cannot use them; see its log"))
         }
         return warnings
     }

@@ -1,6 +1,7 @@
 package import HoldfastAPI
 import HoldfastControllers
 package import HoldfastCore
+import HoldfastLinux
 package import HoldfastNode
 import HoldfastPaxos
 import HoldfastRecords
@@ -254,6 +255,9 @@ package struct HostDiagnosis {
 
     private var missingGuard: Description? {
         guard self.status.session == .noGuard else { return nil }
+        if let missing = MissingKernelFeature.find() {
+            return ("this host cannot run jobs, because \(missing.why)", missing.next + ".")
+        }
         return (
             "the guard is not running, so this host cannot run jobs",
             "start holdfast-guard. With systemd, run 'systemctl start holdfast'."

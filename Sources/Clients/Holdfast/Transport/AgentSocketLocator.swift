@@ -64,7 +64,7 @@ package struct AgentSocketLocator: Sendable {
             .unreachable, message: "cannot find an agent",
             cause: "no agent is listening on \(self.systemPath), and you are not running "
                 + "'holdfast dev'",
-            hint: "start holdfastd or 'holdfast dev', or specify the agent's socket")
+            hint: "start Holdfast's service or 'holdfast dev', or specify the agent's socket")
     }
 
     /// Returns whether a process is listening on the socket at `path`.

@@ -282,9 +282,11 @@ public struct StatusDocument: Codable, Hashable, Sendable {
 }
 
 extension StatusDocument {
-    /// Returns the warning for a guard that has to contain processes without cgroups.
+    /// Returns the start of the warning for a guard that has to contain processes without cgroups.
+    ///
+    /// The cause follows, then a semicolon and the remedy.
     package static func warning(containment: String) -> String {
-        "containment is '\(containment)' because no cgroup is writable, so a process that detaches "
-            + "from its parent may outlive its job"
+        "containment is '\(containment)', so a process that detaches from its parent may outlive "
+            + "its job. Cgroups are not used because "
     }
 }

@@ -103,6 +103,8 @@ package struct NodeStatus: Hashable, Sendable {
     /// The time without a message after which a host counts as unreachable.
     package var livenessTimeout: Duration
     package var containment: Containment?
+    /// The text of `GuardHello.cgroupFailure`.
+    package var cgroupFailure: String?
     package var isFenced: Bool
     package var isDiskStalled: Bool
     /// The number of local runs that are executing or frozen.
@@ -202,6 +204,7 @@ extension Node {
             isDiskStalled: self.session.isDiskStalled,
             runCount: self.runs.liveCount, endedCount: self.runs.ended.count,
             configuration: self.configuration)
+        status.cgroupFailure = self.session.guardLink?.hello.cgroupFailure
         status.removedAt = self.admissions.removedAt
         status.lease = self.session.grantedSettings
         status.store = self.storeHealth(at: now.clocks)

@@ -56,7 +56,10 @@ enum InstalledSystemdUnit {
     /// The hint for a command that finds no running agent on this machine.
     static var startHint: String {
         guard Self.isInstalled else {
-            return "start holdfastd or 'holdfast dev', or pass the agent's socket with --socket"
+            return
+                "start 'holdfast dev' for a trial, or pass the agent's socket with --socket. For a "
+                + "real host, start holdfast-guard and holdfastd; see \"Run Holdfast without "
+                + "systemd\" in the installation guide"
         }
         guard access("/etc/systemd/system/multi-user.target.wants/\(Self.name)", F_OK) == 0 else {
             return "as root, run 'holdfast init NAME' or 'holdfast join' on a new host, or "

@@ -3,10 +3,11 @@ internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
 internal import NIOPosix
+internal import Synchronization
 
 /// Forms a cluster from the hosts of `holdfast dev`, with the same requests as `holdfast init` and
 /// `holdfast join`.
-struct DevBootstrap: Sendable {
+final class DevBootstrap: Sendable {
     struct Host: Sendable {
         var name: String
         var socket: String
@@ -25,6 +26,22 @@ struct DevBootstrap: Sendable {
     let isNew: Bool
     let report: @Sendable (_ host: String, _ text: String) -> Void
 
+    private let latestObstacle = Mutex<String?>("no agent responds")
+
+    init(
+        hosts: [Host], isNew: Bool,
+        report: @escaping @Sendable (_ host: String, _ text: String) -> Void
+    ) {
+        (self.hosts, self.isNew, self.report) = (hosts, isNew, report)
+    }
+
+    /// The latest reason why the cluster has not formed, or `nil` once it has.
+    var obstacle: String? { self.latestObstacle.withLock { $0 } }
+
+    private func record(obstacle: String?) {
+        self.latestObstacle.withLock { if $0 != nil { $0 = obstacle } }
+    }
+
     /// Starts a background thread that runs until every host has joined the cluster.
     func start() {
         let thread = NIOThreadPool(numberOfThreads: 1)
@@ -32,6 +49,7 @@ struct DevBootstrap: Sendable {
         thread.submit { _ in
             guard let member = self.firstMember() else { return }
             for host in self.hosts where host.name != member.name { self.join(host, member) }
+            self.record(obstacle: nil)
         }
     }
 
@@ -43,12 +61,17 @@ struct DevBootstrap: Sendable {
         var attempt = 0
         while true {
             let states = (self.isNew ? [first] : self.hosts).map { self.isMember($0) }
-            if let index = states.firstIndex(of: true) { return self.hosts[index] }
+            if let index = states.firstIndex(of: true) {
+                // A cluster from an earlier run keeps running without the hosts that are broken.
+                if !self.isNew { self.record(obstacle: nil) }
+                return self.hosts[index]
+            }
             if !states.contains(nil) {
                 do {
                     // Unlike a failed 'init', this check leaves no event.
                     let findings = try first.client.send(.checkEngine).findings
-                    if attempt < 499, findings.contains(where: { $0.state == "fail" }) {
+                    if attempt < 499, let failed = findings.first(where: { $0.state == "fail" }) {
+                        self.record(obstacle: failed.text)
                         attempt += 1
                         usleep(Self.pollIntervalMicroseconds)
                         continue
@@ -56,6 +79,7 @@ struct DevBootstrap: Sendable {
                     _ = try first.client.wait { try await $0.createCluster(Self.clusterName) }
                     return first
                 } catch {
+                    self.record(obstacle: "\(error.summary): \(error.why)")
                     // An external store needs a moment to start.
                     attempt += 1
                     if attempt == 500 { self.report(first.name, error.description) }
@@ -76,6 +100,7 @@ struct DevBootstrap: Sendable {
                     let document = try host.client.wait { try await $0.join(invitation.invitation) }
                     return self.report(host.name, document.summary)
                 } catch {
+                    self.record(obstacle: "\(host.name): \(error.summary): \(error.why)")
                     // Report a repeated error only once.
                     if lastError != error.description { self.report(host.name, error.description) }
                     lastError = error.description
@@ -86,8 +111,12 @@ struct DevBootstrap: Sendable {
         }
     }
 
-    /// Returns whether a host belongs to a cluster, or `nil` if its agent does not respond.
+    /// Returns whether a host belongs to a cluster, or `nil` if its agent or its guard is not ready.
     private func isMember(_ host: Host) -> Bool? {
-        (try? host.client.wait { try await $0.status() }).map { $0.clusterID != nil }
+        let status = try? host.client.wait { try await $0.status() }
+        if let status, status.containment != "no guard" { return status.clusterID != nil }
+        self.record(
+            obstacle: "the \(status == nil ? "agent" : "guard") of \(host.name) does not respond")
+        return nil
     }
 }

@@ -1,4 +1,5 @@
 internal import Glibc
+internal import HoldfastCore
 internal import HoldfastProcesses
 internal import HoldfastSystem
 internal import SystemPackage
@@ -27,6 +28,8 @@ struct DevClusterChildProcess {
     private(set) var state = State.waiting(until: 0)
     private(set) var backoffSeconds = Self.initialBackoffSeconds
     private(set) var startCount = 0
+    /// Why the process last ended or could not be started, if that was a failure.
+    private(set) var failure: CommandFailure?
     private var failureCount = 0
     private var hasBeenStable = false
     /// Whether the crash loop has been reported.
@@ -63,7 +66,9 @@ struct DevClusterChildProcess {
             self.state = .running(process, since: now)
             return process
         } catch {
-            self.failureCount += 1
+            self.recordFailure(
+                DevProcessExitDiagnoser.writeFailure(self.program.logPath)
+                    ?? "\(self.program.executable): \(error.fragment)")
             self.backOff(at: now, uptime: 0)
             throw error
         }
@@ -71,9 +76,24 @@ struct DevClusterChildProcess {
 
     /// Records that the process has exited and was reaped, and returns the restart delay in
     /// seconds.
-    mutating func recordExit(at now: Double, hasFailed: Bool) -> Double {
+    mutating func recordExit(_ exit: ChildProcess.Exit, at now: Double) -> Double {
         guard case .running(_, let since) = self.state else { return 0 }
-        if hasFailed { self.failureCount += 1 }
+        let path = self.program.logPath
+        switch exit {
+        // Users send these signals to try a failover.
+        case .exited(0), .signaled(SIGKILL), .signaled(SIGTERM): self.failure = nil
+        case .signaled(SIGSYS):
+            self.recordFailure(
+                "a seccomp filter killed it with SIGSYS",
+                next: "allow the system call that the kernel's log names")
+        case .signaled(let signal):
+            self.recordFailure("it crashed with signal \(SignalName.text(signal))")
+        case .exited(let status):
+            let error = DevProcessExitDiagnoser.lastError(path, from: self.logSizeAtStart)
+            self.recordFailure(
+                error?.text ?? DevProcessExitDiagnoser.writeFailure(path)
+                    ?? "it exited with status \(status) without any output", next: error?.hint)
+        }
         return self.backOff(at: now, uptime: now - since)
     }
 
@@ -82,12 +102,14 @@ struct DevClusterChildProcess {
 
     var needsCrashLoopReport: Bool { self.isCrashLooping && !self.isCrashLoopReported }
 
-    /// The last line that the process logged since it was started, or the reason why its log cannot
-    /// be written.
-    var lastOutput: String? {
-        DevProcessExitDiagnoser.size(self.program.logPath) > self.logSizeAtStart
-            ? DevProcessExitDiagnoser.lastLine(self.program.logPath)
-            : DevProcessExitDiagnoser.writeFailure(self.program.logPath)
+    private mutating func recordFailure(_ why: String, next: String? = nil) {
+        self.failureCount += 1
+        self.failure = CommandFailure(
+            summary: "cannot run the \(self.program.role.rawValue) of \(self.program.host)",
+            why: why,
+            next: next ?? "fix the error, and run 'holdfast dev' again. With --directory, it keeps "
+                + "the log \(self.program.logPath)",
+            exitStatus: .unavailable)
     }
 
     /// Cancels the next restart if the process is not running.

@@ -3,6 +3,7 @@ internal import Glibc
 internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
+internal import HoldfastLinux
 internal import HoldfastSessions
 internal import HoldfastSpec
 
@@ -81,6 +82,7 @@ struct DevCommand: ParsableCommand {
     func run() throws {
         // The reader of the output may exit first. The child processes do not inherit this setting.
         signal(SIGPIPE, SIG_IGN)
+        if let missing = MissingKernelFeature.find() { throw missing }
         let programs = try DevExecutables.find()
         let console = DevConsole()
         _ = try DevStore(self.engine)
@@ -100,15 +102,16 @@ struct DevCommand: ParsableCommand {
         let registration = DevClusterDiscovery.register(directory.path)
         self.printBanner(directory, programs, isRegistered: registration != nil, console)
         DevEventFollower.follow(directory.hosts.map(\.configuration.socket), console.log)
-        DevBootstrap(
+        let bootstrap = DevBootstrap(
             hosts: directory.hosts.map { host in
                 DevBootstrap.Host(
                     name: host.name, socket: host.configuration.socket,
                     address: host.configuration.listen.map { "\($0)" } ?? "")
             }, isNew: directory.isUnused
-        ) { host, text in console.log(host, text) }.start()
+        ) { host, text in console.log(host, text) }
+        bootstrap.start()
 
-        let failure = supervisor.run()
+        let failure = supervisor.run(forming: bootstrap)
 
         if let registration { DevClusterDiscovery.unregister(registration, directory.path) }
         directory.close()

@@ -36,15 +36,20 @@ enum DevProcessExitDiagnoser {
     }
 
     /// Returns the last line of a log that is neither empty nor a hint, truncated to its last 300
-    /// characters.
-    static func lastLine(_ path: String) -> String? {
-        let start = max(0, Int(Self.size(path)) - Self.tailBytes)
+    /// characters, and the hint that follows it.
+    static func lastError(_ path: String, from offset: off_t) -> (text: String, hint: String?)? {
+        guard Self.size(path) > offset else { return nil }
+        let start = max(Int(offset), Int(Self.size(path)) - Self.tailBytes)
         let tail = try? FileDescriptor.withFile(path) {
             try $0.read(upTo: Self.tailBytes, at: start)
         }
         let lines = String(decoding: tail ?? [], as: UTF8.self).split(whereSeparator: \.isNewline)
+        let hint = lines.last.flatMap { $0.hasPrefix("hint: ") ? String($0.dropFirst(6)) : nil }
         return lines.last { !$0.hasPrefix("hint: ") }.map {
-            TerminalSanitizer.sanitize(String($0.suffix(300)))
+            (
+                TerminalSanitizer.sanitize(String($0.suffix(300))),
+                hint.map(TerminalSanitizer.sanitize)
+            )
         }
     }
 }

@@ -12,6 +12,7 @@ struct DevSupervisor {
     /// How long a guard has during shutdown to stop its jobs and report their exits.
     private static let guardTimeoutSeconds = 20.0
     private static let agentTimeoutSeconds = 5.0
+    private static let formationTimeoutSeconds = 60.0
 
     private var children: [DevClusterChildProcess]
     private let signals = MainThreadSignals.block([SIGINT, SIGTERM, SIGHUP, SIGCHLD])
@@ -28,45 +29,49 @@ struct DevSupervisor {
         self.report = report
     }
 
-    /// Starts all processes and supervises them until a termination signal arrives or no host can
-    /// be started.
+    /// Starts all processes and supervises them until a termination signal arrives or the cluster
+    /// cannot be started.
     ///
-    /// - Returns: The failure of the first host if no host could be started, and otherwise `nil`.
-    mutating func run() -> CommandFailure? {
+    /// - Returns: The reason why the cluster cannot be started, or `nil` after a signal.
+    mutating func run(forming bootstrap: DevBootstrap) -> CommandFailure? {
+        let deadline = Self.nowSeconds() + Self.formationTimeoutSeconds
         while true {
             self.startDueChildren()
-            switch self.waitForSignal(until: self.nextStart) {
+            let wakeUp = self.nextStart ?? (bootstrap.obstacle == nil ? nil : deadline)
+            switch self.waitForSignal(until: wakeUp) {
             case SIGCHLD, 0: self.reap(isShuttingDown: false)
             default:
                 self.shutDown()
                 return nil
             }
             self.reportCrashLoops()
-            guard let failure = self.startupFailure else { continue }
+            guard
+                let failure = self.startupFailure(bootstrap, isLate: Self.nowSeconds() >= deadline)
+            else { continue }
             self.shutDown()
             return failure
         }
     }
 
-    /// The error to report if the store, or a process of every host, is in a crash loop.
-    private var startupFailure: CommandFailure? {
+    /// Returns the error to report if the cluster does not form, or if the store or a process of
+    /// every host is in a crash loop.
+    private func startupFailure(_ bootstrap: DevBootstrap, isLate: Bool) -> CommandFailure? {
+        let obstacle = bootstrap.obstacle
         let crashLooping = self.children.filter(\.isCrashLooping)
         let hosts = Set(self.children.filter { $0.program.role != .store }.map(\.program.host))
-        let isEveryHostDown = Set(crashLooping.map(\.program.host)) == hosts
-        guard
-            let child = crashLooping.first(where: { isEveryHostDown || $0.program.role == .store })
-        else { return nil }
-        let program = child.program
-        return CommandFailure(
-            summary: "cannot run the \(program.role.rawValue) of \(program.host)",
-            why: Self.reason(child),
-            next: "see \(program.logPath), fix the error, and run 'holdfast dev' again",
-            exitStatus: .unavailable)
-    }
-
-    private static func reason(_ child: DevClusterChildProcess) -> String {
-        child.lastOutput
-            ?? "it exited \(DevClusterChildProcess.crashLoopThreshold) times without any output"
+        let isHopeless =
+            Set(crashLooping.map(\.program.host)) == hosts || bootstrap.isNew && obstacle != nil
+        if let child = crashLooping.first(where: { isHopeless || $0.program.role == .store }) {
+            return child.failure
+        }
+        guard isLate, let obstacle else { return nil }
+        return self.children.lazy.compactMap(\.failure).first
+            ?? CommandFailure(
+                summary: "the cluster did not form in \(Int(Self.formationTimeoutSeconds)) seconds",
+                why: obstacle,
+                next:
+                    "run 'holdfast doctor'. To keep the logs, use 'holdfast dev --directory PATH'",
+                exitStatus: .unavailable)
     }
 
     /// Reports each new crash loop once.
@@ -78,7 +83,7 @@ struct DevSupervisor {
             self.children[index].isCrashLoopReported = true
             self.log(
                 child.program,
-                "keeps failing to start, so this host is down: \(Self.reason(child)). Retrying "
+                "keeps failing to start, so this host is down: \(child.failure?.why ?? ""). Retrying "
                     + "in the background; see \(child.program.logPath)")
         }
     }
@@ -114,11 +119,10 @@ struct DevSupervisor {
         for index in self.children.indices {
             guard let exit = self.children[index].process?.exit else { continue }
             let program = self.children[index].program
-            // A process that was killed by a signal had no chance to log an error.
-            let (exitText, exitedWithError) =
+            let exitText =
                 switch exit {
-                case .exited(let status): ("exited \(status)", status != 0)
-                case .signaled(let signal): ("killed by signal \(signal)", false)
+                case .exited(let status): "exited \(status)"
+                case .signaled(let signal): "killed by signal \(signal)"
                 }
             guard !isShuttingDown else {
                 self.children[index].recordFinalExit()
@@ -127,9 +131,9 @@ struct DevSupervisor {
             }
             let wasReported = self.children[index].isCrashLoopReported
             let delay = self.children[index].recordExit(
-                at: Self.nowSeconds(), hasFailed: exitedWithError)
+                exit, at: Self.nowSeconds())
             guard !wasReported else { continue }
-            let last = exitedWithError ? self.children[index].lastOutput.map { " (\($0))" } : nil
+            let last = self.children[index].failure.map { " (\($0.why))" }
             self.log(
                 program, "\(exitText), restarting in \(Formatting.duration(delay))\(last ?? "")")
         }

@@ -87,9 +87,7 @@ struct DoctorCommand: ParsableCommand {
             probe.containment = status.containment
             probe.problems = status.problems
             probe.address = status.address
-            // The containment has a finding of its own.
-            let repeated = StatusDocument.warning(containment: status.containment)
-            probe.warnings = status.warnings.filter { $0 != repeated }
+            probe.warnings = status.warnings
         }
         probe.configuration = file.flatMap(HostConfigurationCheck.run)
         let findings = probe.findings

@@ -1,6 +1,7 @@
 internal import HoldfastAPI
 import HoldfastAddresses
 internal import HoldfastCore
+internal import HoldfastLinux
 
 /// The result of one `holdfast doctor` check, with its severity and an optional hint.
 package struct DoctorFinding: Codable, Equatable, Sendable {
@@ -46,7 +47,9 @@ extension DoctorMeasurements {
                 DoctorFinding(
                     "engine", .init(rawValue: $0.state) ?? .warning, $0.text, next: $0.hint)
             }
-            + self.warnings.map { DoctorFinding("agent", .warning, $0) }
+            + self.warnings.filter { $0 != self.containmentWarning }.map {
+                DoctorFinding("agent", .warning, $0)
+            }
             + self.problems.map { DoctorFinding("agent", .failure, $0.text, next: $0.hint) }
     }
 
@@ -108,7 +111,7 @@ extension DoctorMeasurements {
 
     private var machineFindings: [DoctorFinding] {
         [
-            self.containmentFinding, self.pidfdFinding, self.clockSourceFinding,
+            self.containmentFinding, self.kernelFinding, self.clockSourceFinding,
             self.timeSyncFinding,
             self.hypervisorFinding, self.watchdogFinding, self.journalFinding,
             self.openFilesFinding, self.diskFinding,
@@ -125,7 +128,7 @@ extension DoctorMeasurements {
             return "No guarantee holds on this host until the failed checks are fixed."
         }
         let usesCgroups =
-            self.containment.map { $0 == "cgroup" } ?? (self.cgroups?.isWritable == true)
+            self.containmentFinding.state == .ok
         let exceptions =
             (usesCgroups ? [] : ["when a process detaches from its parent"])
             + (self.hypervisorFinding?.state == .warning
@@ -138,14 +141,25 @@ extension DoctorMeasurements {
             + "such as Docker, is not covered."
     }
 
+    /// The agent's warning about a guard without cgroups, which has the cause that the guard found.
+    private var containmentWarning: String? {
+        let start = StatusDocument.warning(containment: self.containment ?? "")
+        return self.warnings.first { $0.hasPrefix(start) }
+    }
+
     private var containmentFinding: DoctorFinding {
         let subject = "process trees"
-        if let containment, containment != "cgroup", containment != "no guard" {
-            return DoctorFinding(
+        func weak(_ why: String, next: String?) -> DoctorFinding {
+            DoctorFinding(
                 subject, .warning,
-                "contained by '\(containment)' instead of cgroups: a process that detaches from "
-                    + "its parent may outlive its job",
-                next: "run holdfast-guard as a systemd service or as root")
+                "\(why): a process that detaches from its parent may outlive its job", next: next)
+        }
+        if let containment, containment != "cgroup", containment != "no guard" {
+            guard let text = self.containmentWarning, let end = text.lastIndex(of: ";") else {
+                return weak("containment is '\(containment)'", next: "see the guard's log")
+            }
+            return DoctorFinding(
+                subject, .warning, String(text[..<end]), next: String(text[end...].dropFirst(2)))
         }
         let controllers = (self.cgroups?.controllers ?? []).joined(separator: " ")
         let contained = DoctorFinding(
@@ -154,40 +168,21 @@ extension DoctorMeasurements {
                 + (controllers.isEmpty ? "" : " (\(controllers))"))
         if self.containment == "cgroup" { return contained }
         guard let cgroups else {
-            return DoctorFinding(
-                subject, .warning,
-                "cgroup v2 is not mounted: a process that detaches from its parent may "
-                    + "outlive its job",
-                next: "boot with systemd.unified_cgroup_hierarchy=1")
+            return weak("cgroup v2 is not mounted", next: CgroupPath.mountAdvice)
         }
-        guard cgroups.canFreeze else {
-            return DoctorFinding(
-                subject, .warning,
-                "the kernel has no cgroup freezer: jobs are frozen with SIGSTOP instead",
-                next: "use Linux 5.2 or newer")
+        guard cgroups.creationError == 0 else {
+            let refusal = CgroupPath.explainRefusal(cgroups.creationError)
+            let error = SystemCallFailure.text(of: cgroups.creationError)
+            return weak(refusal?.why ?? "cannot create a cgroup (\(error))", next: refusal?.next)
         }
-        guard cgroups.canKill else {
-            return DoctorFinding(
-                subject, .warning,
-                "the kernel has no cgroup.kill: killing a job that keeps forking takes longer",
-                next: "use Linux 5.14 or newer")
-        }
-        if !cgroups.isWritable {
-            return DoctorFinding(
-                subject, .warning, "this user cannot create cgroups",
-                next: "start holdfast.service, which has Delegate=yes, and run 'holdfast doctor' "
-                    + "again")
-        }
-        return contained
+        return cgroups.canKill
+            ? contained : weak("this kernel has no cgroup.kill", next: "use Linux 5.14 or newer")
     }
 
-    private var pidfdFinding: DoctorFinding {
-        self.hasPidFD
-            ? DoctorFinding("kernel", .ok, "Linux \(self.kernel), with pidfd")
-            : DoctorFinding(
-                "kernel", .failure,
-                "Linux \(self.kernel) has no pidfd support, which is required to track processes",
-                next: "use Linux 5.14 or newer")
+    private var kernelFinding: DoctorFinding {
+        self.missingFeature.map {
+            DoctorFinding("kernel", .failure, "Linux \(self.kernel), but \($0.why)", next: $0.next)
+        } ?? DoctorFinding("kernel", .ok, "Linux \(self.kernel), with pidfd")
     }
 
     private var clockSourceFinding: DoctorFinding? {

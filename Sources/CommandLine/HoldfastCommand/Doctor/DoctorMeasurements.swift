@@ -2,7 +2,7 @@ internal import CHoldfastLinux
 internal import Glibc
 package import HoldfastAPI
 internal import HoldfastCore
-internal import HoldfastLinux
+package import HoldfastLinux
 internal import HoldfastSystem
 internal import SystemPackage
 
@@ -13,17 +13,13 @@ package struct DoctorMeasurements: Equatable, Sendable {
     package struct CgroupSupport: Equatable, Sendable {
         /// The available cgroup controllers, such as `cpu` and `memory`.
         package var controllers: [String]
-        /// Whether the current user can create cgroups.
-        package var isWritable: Bool
-        package var canFreeze: Bool
+        /// The error number with which the current user fails to create a cgroup, or 0.
+        package var creationError: Int32
         package var canKill: Bool
 
-        package init(
-            controllers: [String], isWritable: Bool, canFreeze: Bool, canKill: Bool
-        ) {
+        package init(controllers: [String], creationError: Int32, canKill: Bool) {
             self.controllers = controllers
-            self.isWritable = isWritable
-            self.canFreeze = canFreeze
+            self.creationError = creationError
             self.canKill = canKill
         }
     }
@@ -49,7 +45,7 @@ package struct DoctorMeasurements: Equatable, Sendable {
     package var kernel = ""
     /// The available cgroup features, or `nil` if cgroup v2 is not mounted.
     package var cgroups: CgroupSupport?
-    package var hasPidFD = true
+    package var missingFeature: MissingKernelFeature?
     package var clockSource: String?
     /// Whether the system clock is synchronized, or `nil` if the kernel does not report it.
     package var isClockSynchronized: Bool?
@@ -95,7 +91,7 @@ extension DoctorMeasurements {
             String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self)
         }
         probe.cgroups = Self.cgroupSupport
-        probe.hasPidFD = holdfast_has_pidfd() == 1
+        probe.missingFeature = MissingKernelFeature.find()
         probe.clockSource = Self.firstLine(
             "/sys/devices/system/clocksource/clocksource0/current_clocksource")
         let syncStatus = holdfast_clock_is_synchronized()
@@ -115,16 +111,12 @@ extension DoctorMeasurements {
         guard let parent = CgroupPath.directory() else { return nil }
         let controllers = Self.firstLine(parent + "/cgroup.controllers") ?? ""
         let testCgroup = parent + "/holdfast-doctor-\(getpid())"
-        let isWritable = mkdir(testCgroup, 0o755) == 0
-        defer { if isWritable { rmdir(testCgroup) } }
-        // The root cgroup has neither file, so check a new child cgroup. If none can be created,
-        // assume that the files exist.
-        func has(_ file: String) -> Bool {
-            !isWritable || access("\(testCgroup)/\(file)", F_OK) == 0
-        }
+        let error = mkdir(testCgroup, 0o755) == 0 ? 0 : errno
+        defer { if error == 0 { rmdir(testCgroup) } }
+        // The root cgroup never has the file, so check a new child cgroup.
         return CgroupSupport(
-            controllers: controllers.split(separator: " ").map(String.init),
-            isWritable: isWritable, canFreeze: has("cgroup.freeze"), canKill: has("cgroup.kill"))
+            controllers: controllers.split(separator: " ").map(String.init), creationError: error,
+            canKill: error == 0 && access(testCgroup + "/cgroup.kill", F_OK) == 0)
     }
 
     private static var hasHypervisorFlag: Bool {

@@ -410,9 +410,6 @@ int holdfast_clock_is_synchronized(void);
 /* Returns the statfs(2) type of an open file's file system, or 0 if it is unknown. */
 uint32_t holdfast_filesystem_type(int fd);
 
-/* Returns 1 if the kernel supports pidfds, and 0 otherwise. */
-int holdfast_has_pidfd(void);
-
 /*
  * Creates the watchdog timer of G4, which sends SIGKILL to this process when it expires.
  *

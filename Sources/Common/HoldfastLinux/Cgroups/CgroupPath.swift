@@ -22,6 +22,27 @@ package enum CgroupPath {
         }
     }
 
+    /// The advice for a machine on which `directory` finds no cgroup.
+    package static let mountAdvice =
+        "mount cgroup2, or boot with systemd.unified_cgroup_hierarchy=1"
+
+    /// Explains the error number of a failure to create a cgroup, if it is a lack of permission.
+    package static func explainRefusal(_ errorNumber: Int32) -> (why: String, next: String)? {
+        switch errorNumber {
+        case EROFS:
+            (
+                "the cgroup file system is read-only, as in a default container",
+                "run Holdfast outside the container, or give the container a writable cgroup"
+            )
+        case EACCES, EPERM:
+            (
+                "the user may not create cgroups",
+                "run Holdfast in a systemd unit with Delegate=yes, such as holdfast.service"
+            )
+        default: nil
+        }
+    }
+
     private typealias Mount = (root: String, point: String)
 
     /// The cgroup v2 mounts, which are looked up once.

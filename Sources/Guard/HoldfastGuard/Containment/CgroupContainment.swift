@@ -45,7 +45,7 @@ final class CgroupContainment: ContainmentStrategy {
         guard let path = CgroupPath.directory() else {
             throw GuardStartupError(
                 "cannot use cgroups", why: "the guard is not in a mounted cgroup v2 hierarchy",
-                next: "mount cgroup2, or use --contain subreaper", .system)
+                next: CgroupPath.mountAdvice, .system)
         }
         self.name = name
         self.runsDirectory = "\(path == "/" ? "" : path)/\(name)/runs"
@@ -59,6 +59,9 @@ final class CgroupContainment: ContainmentStrategy {
             if error.isCgroupRemoved {
                 try? Cgroup.open(path).remove(name)
                 throw Self.noCgroupKill
+            }
+            if let (why, next) = CgroupPath.explainRefusal(error.errorNumber) {
+                throw GuardStartupError(summary, why: why, next: next, .system)
             }
             guard error.errorNumber == Self.wouldBlockErrno else { throw .system(summary, error) }
             throw GuardStartupError(
@@ -120,7 +123,7 @@ final class CgroupContainment: ContainmentStrategy {
 
     private static let noCgroupKill = GuardStartupError(
         "cannot use cgroups", why: "this kernel has no cgroup.kill",
-        next: "upgrade to Linux 5.14 or later, or use --contain subreaper", .system)
+        next: "use Linux 5.14 or newer", .system)
 
     /// Permits the agent's user to kill all runs after the guard dies, and to verify that they are
     /// gone (G10, S10).

@@ -46,13 +46,15 @@ package struct ContainmentProbe {
     ///   - tag: The tag of this guard.
     ///   - previousTag: The tag of the previous guard, whose runs are killed.
     ///   - launcher: Starts the test process.
-    /// - Returns: A strategy with which a test process was launched, frozen, thawed and killed.
+    /// - Returns: A strategy with which a test process was launched, frozen, thawed and killed, and
+    ///   the text of `GuardHello.cgroupFailure`.
     /// - Throws: `GuardStartupError` if the requested class, or the last class tried, does not
     ///   work.
     static func choose(
         _ requested: Containment?, _ tag: RunEnvironmentTag, after previousTag: RunEnvironmentTag,
         _ launcher: ChildLauncher
-    ) throws(GuardStartupError) -> any ContainmentStrategy {
+    ) throws(GuardStartupError) -> (strategy: any ContainmentStrategy, cgroupFailure: String?) {
+        var cgroupFailure = "the guard has the option --contain; remove it to use cgroups"
         let candidates = requested.map { only in [only] } ?? Containment.allCases
         var lastFailure = GuardStartupError(
             "cannot contain job processes", why: "no containment method was tried", next: "",
@@ -71,11 +73,12 @@ package struct ContainmentProbe {
                     strategy.tearDown()
                     throw error
                 }
-                return strategy
+                return (strategy, candidate == .cgroup ? nil : RunDetails.truncated(cgroupFailure))
             } catch {
                 // Do not fall back to another class if another guard owns the cgroup.
                 if error.exitStatus == .temporary { throw error }
                 lastFailure = error
+                if candidate == .cgroup { cgroupFailure = "\(error.why); \(error.next)" }
                 guard requested == nil else { throw error }
                 GuardLog.write(
                     "containment method is unavailable",
@@ -125,9 +128,12 @@ package struct ContainmentProbe {
             case .deadlinePassed: "a test process did not start in time"
             case .killedAtClone: "a test process was killed as it started"
             }
-        return GuardStartupError(
-            "cannot start job processes", why: reason,
-            next: "check the resource limits of the guard's user", .system)
+        var next = "check the resource limits of the guard's user"
+        // EPERM and ENOSYS.
+        if case .step(_, let number) = failure, number == 1 || number == 38 {
+            next = MissingKernelFeature.advice
+        }
+        return GuardStartupError("cannot start job processes", why: reason, next: next, .system)
     }
 
     private func launch() throws(ChildLauncher.Failure) -> SupervisedProcessTree {

@@ -21,6 +21,9 @@ package struct GuardStartupError: UserFacingError, Equatable {
 
     static func system(_ summary: String, _ failure: SystemCallFailure) -> GuardStartupError {
         GuardStartupError(
-            summary, why: "\(failure.call): \(failure.why)", next: failure.next, failure.exitStatus)
+            summary, why: "\(failure.call): \(failure.why)",
+            // 38 is ENOSYS.
+            next: failure.errorNumber == 38 ? MissingKernelFeature.advice : failure.next,
+            failure.exitStatus)
     }
 }

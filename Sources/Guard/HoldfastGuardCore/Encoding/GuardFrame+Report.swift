@@ -114,9 +114,13 @@ extension GuardFrame {
         writer.write(hello.requiresConsent)
         writer.write(UInt32(hello.runs.count))
         var frames: [[UInt8]] = []
+        var trailing = ByteWriter()
+        trailing.write(trailing: GuardHello.trailingFields, of: hello)
         for run in hello.runs {
             // An encoded run takes at most 4 + 255 + 8 + 4 + 1 bytes.
-            if writer.bytes.count + Limits.keyBytes + 17 > Limits.guardFrameBytes {
+            if writer.bytes.count + Limits.keyBytes + 17 + trailing.bytes.count
+                > Limits.guardFrameBytes
+            {
                 frames.append(try writer.finished())
                 writer = Self.makeWriter(GuardReportOpcode.helloRuns.rawValue)
             }
@@ -124,6 +128,7 @@ extension GuardFrame {
             writer.write(run.processID)
             writer.write(run.isReady)
         }
+        writer.write(raw: trailing.bytes)
         return frames + [try writer.finished()]
     }
 }

@@ -101,6 +101,8 @@ package struct GuardReportDecoder: Equatable, Sendable {
         }
         guard partial.missingRunCount > 0 else {
             self.partial = nil
+            partial.hello = try reader.read(
+                trailing: GuardHello.trailingFields, into: partial.hello)
             return .hello(partial.hello)
         }
         self.partial = partial

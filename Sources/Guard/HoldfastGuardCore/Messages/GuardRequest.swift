@@ -201,6 +201,14 @@ package struct GuardHello: Hashable, Sendable {
     ///
     /// It is `false` if the agent has the same privileges as the guard.
     package var requiresConsent = true
+    /// Why the guard does not use cgroups, followed by a semicolon and the remedy.
+    package var cgroupFailure: String?
+
+    static let trailingFields: [OptionalFieldCodec<Self>] = [
+        .init(
+            128, .text(limit: Limits.runMessageBytes), get: { $0.cgroupFailure },
+            set: { $0.cgroupFailure = $1 })
+    ]
 
     package init(
         agentNumber: UInt64, incarnation: UInt64, containment: Containment,

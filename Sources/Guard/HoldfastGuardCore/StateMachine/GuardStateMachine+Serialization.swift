@@ -27,6 +27,7 @@ extension GuardStateMachine {
         writer.write(self.disruptedAt != nil)
         if let moment = self.disruptedAt { try writer.clockReading(moment) }
         writer.write(self.isVMClone)
+        writer.write(trailing: Self.trailingFields, of: self)
         return writer.bytes
     }
 
@@ -55,7 +56,14 @@ extension GuardStateMachine {
         self.isKernelTimerArmed = try reader.bool()
         self.disruptedAt = try reader.bool() ? try reader.clockReading() : nil
         self.isVMClone = try reader.bool()
+        self = try reader.read(trailing: Self.trailingFields, into: self)
     }
+
+    private static let trailingFields: [OptionalFieldCodec<Self>] = [
+        .init(
+            128, .text(limit: Limits.runMessageBytes), get: { $0.cgroupFailure },
+            set: { $0.cgroupFailure = $1 })
+    ]
 
     /// Rebuilds the indexes of runs by key and of attachments by nonce.
     private mutating func rebuildIndexes() throws(GuardFrameError) {

@@ -305,11 +305,16 @@ struct DevCommandTests {
         #expect(try fixture.remainingProcesses() == "")
     }
 
-    @Test("A host that cannot start is reported, and the other hosts keep running")
+    @Test("dev exits if a new host cannot start, but keeps the other hosts of an old cluster")
     func oneHostFailsToStart() throws {
         let fixture = try Fixture(
             agent: "#!/bin/sh\ncase $* in */h2/*) echo 'no room left' >&2; exit 74;; esac\n"
                 + Fixture.wellBehavedScript.dropFirst(10))
+        let first = try fixture.start(["--hosts", "2"]).waitForExit()
+        #expect(first.status == 69 && first.errorOutput.contains("the agent of h2: no room left"))
+        let data = fixture.clusterDirectory + "/h1/data"
+        mkdir(data, 0o700)
+        close(creat(data + "/store.db", 0o600))
         let dev = try fixture.start(["--hosts", "2"])
         try dev.waitForOutput("keeps failing to start, so this host is down: no room left")
         #expect(dev.isRunning)
@@ -318,6 +323,18 @@ struct DevCommandTests {
         #expect(result.status == 0 && result.errorOutput == "", "\(result.errorOutput)")
         #expect(result.output.contains("h2   agent keeps failing to start, so this host is down"))
         #expect(!result.output.contains("h1   agent exited 74"))
+    }
+
+    @Test(
+        "dev gives the cause of a guard's end, and not its last remark",
+        arguments: [
+            ("kill -SYS $$", "a seccomp filter killed it with SIGSYS\n"),
+            ("echo 'no timers'; echo 'hint: allow them'; exit 71", "no timers\nhint: allow them"),
+        ])
+    func guardFailsToStart(script: String, cause: String) throws {
+        let fixture = try Fixture(guardProcess: "#!/bin/sh\nulimit -c 0; echo remark; " + script)
+        let result = try fixture.start(["--hosts", "1"]).waitForExit()
+        #expect(result.status == 69 && result.errorOutput.contains("the guard of h1: " + cause))
     }
 
     @Test("dev reports when an agent cannot write its log")

@@ -1,5 +1,6 @@
 import Foundation
 import HoldfastCommand
+import HoldfastLinux
 import Testing
 
 @Suite("holdfast doctor")
@@ -8,7 +9,7 @@ struct DoctorTests {
         var probe = DoctorMeasurements()
         probe.kernel = "6.1"
         probe.cgroups = .init(
-            controllers: ["cpu", "memory"], isWritable: true, canFreeze: true, canKill: true)
+            controllers: ["cpu", "memory"], creationError: 0, canKill: true)
         probe.clockSource = "tsc"
         probe.isClockSynchronized = true
         probe.hasWatchdog = true
@@ -43,11 +44,11 @@ struct DoctorTests {
     private static let deficiencies:
         [(@Sendable (inout DoctorMeasurements) -> Void, String, DoctorFinding.State)] = [
             ({ $0.cgroups = nil }, "process trees", .warning),
-            ({ $0.cgroups?.isWritable = false }, "process trees", .warning),
-            ({ $0.cgroups?.canFreeze = false }, "process trees", .warning),
+            ({ $0.cgroups?.creationError = EACCES }, "process trees", .warning),
+            ({ $0.cgroups?.creationError = EROFS }, "process trees", .warning),
             ({ $0.cgroups?.canKill = false }, "process trees", .warning),
             ({ $0.containment = "subreaper" }, "process trees", .warning),
-            ({ $0.hasPidFD = false }, "kernel", .failure),
+            ({ $0.missingFeature = .init(why: "no pidfd") }, "kernel", .failure),
             ({ $0.clockSource = "hpet" }, "clock", .warning),
             ({ $0.isClockSynchronized = false }, "time", .warning),
             ({ $0.isVirtual = true }, "hypervisor", .warning),
@@ -74,7 +75,7 @@ struct DoctorTests {
     @Test("The agent's containment takes precedence over the current user's cgroup access")
     func agentContainmentTakesPrecedence() {
         var probe = Self.healthyProbe
-        probe.cgroups?.isWritable = false
+        probe.cgroups?.creationError = EACCES
         probe.containment = "cgroup"
         #expect(Self.states(probe)["process trees"] == .ok)
         #expect(probe.guarantee.contains("never execute at the same time. "))
