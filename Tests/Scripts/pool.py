@@ -39,6 +39,12 @@ class Job:
     def fail(self, reason):
         self.status, self.output = 1, f"{self.output}error: {reason}\n"
 
+    def count_skipped(self):
+        """Returns how many tests were left to the gate, and how many were skipped for lack of rights."""
+        reasons = re.findall(r"^\S+ +Test .* skipped(\.|: .*)$", self.output, re.MULTILINE)
+        slow = sum("Tests/gate" in reason for reason in reasons)
+        return slow, len(reasons) - slow
+
     def failures(self):
         """Returns the parts of the output that explain a failure."""
         lines = self.output.splitlines()

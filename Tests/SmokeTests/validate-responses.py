@@ -130,8 +130,9 @@ def jobs():
     call("POST", "/v1/keys/{key}/move", "web", to="h1")
     call("POST", "/v1/keys/{key}/reload", "web")
     call("POST", "/v1/keys/{key}/signal", "web", signal="CONT")
-    call("POST", "/v1/keys/{key}/freeze", "web", duration=30)
-    call("POST", "/v1/keys/{key}/thaw", "web")
+    # Without cgroups, these responses are empty objects.
+    call("POST", "/v1/keys/{key}/freeze", "web", duration=30, until=lambda result: isinstance(result, dict))
+    call("POST", "/v1/keys/{key}/thaw", "web", until=lambda result: isinstance(result, dict))
     call("POST", "/v1/prerequisites", body={"jobs": [{"key": "a", "job": {"command": ["/no/such/program"]}}]})
     next(events)
     call("PUT", "/v1/jobs", body={"jobs": [{"key": "web", "job": {**web, "nice": 1}}]})

@@ -1,6 +1,7 @@
 import Glibc
 import HoldfastCore
 import HoldfastRecords
+import TestSupport
 import Testing
 
 @testable import HoldfastImport
@@ -46,7 +47,9 @@ struct ImportRightsTests {
         #expect(!expanded.text.contains("secret"))
     }
 
-    @Test("A link anywhere in a path makes its owner an author", .enabled(if: geteuid() == 0))
+    @Test(
+        "A link anywhere in a path makes its owner an author",
+        .enabled(if: Privileges.canChangeUser))
     func links() throws {
         var template = Array("/tmp/hf-import-XXXXXX".utf8CString)
         let directory = String(cString: try #require(mkdtemp(&template)))

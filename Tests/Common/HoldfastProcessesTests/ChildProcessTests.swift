@@ -35,6 +35,10 @@ struct ChildProcessTests {
             ("/etc/passwd/x", ENOTDIR),
         ])
     func reportsStartFailure(program: String, errorNumber: Int32) {
+        // A directory in the user's PATH that cannot be searched would change the error.
+        let path = getenv("PATH").map { String(cString: $0) } ?? "/usr/bin:/bin"
+        setenv("PATH", "/usr/bin:/bin", 1)
+        defer { setenv("PATH", path, 1) }
         #expect(throws: Errno(rawValue: errorNumber)) { try ChildProcess([program]) }
     }
 

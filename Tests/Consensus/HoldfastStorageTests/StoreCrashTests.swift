@@ -98,7 +98,7 @@ extension StorageTests {
             _ = try self.fixture.load()
             chmod(self.fixture.path, 0o755)
             chmod(self.fixture.dataDirectory, 0o555)
-            let user = geteuid() == 0 ? ["--user", "65534"] : []
+            let user = Privileges.canChangeUser ? ["--user", "65534"] : []
             defer { chmod(self.fixture.dataDirectory, 0o700) }
             // The lock file is not writable.
             chmod(self.fixture.dataDirectory + "/lock", 0o444)

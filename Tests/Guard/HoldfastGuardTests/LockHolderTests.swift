@@ -108,7 +108,7 @@ struct LockHolderTests: GuardSuite {
 
     @Test(
         "G13: The guard claims a client's cgroup only if it is new and has nothing but the holder",
-        .enabled(if: GuardHarness.canWriteCgroups && GuardHarness.isRoot),
+        .enabled(if: GuardHarness.canWriteCgroups && Privileges.canChangeUser),
         arguments: ClientCgroup.allCases)
     func clientCgroup(_ kind: ClientCgroup) throws {
         let directory = try GuardHarness.makeDirectory()

@@ -3,6 +3,7 @@ import GuardTestSupport
 import HoldfastCore
 import HoldfastGuardCore
 import HoldfastLinux
+import TestSupport
 import Testing
 
 /// Tests of processes that the guard moves into their own cgroup to hold a lock.
@@ -130,7 +131,7 @@ struct CgroupAttachmentTests {
 
     @Test(
         "G6: A holder that root moves out of its cgroup keeps the lock and can still be killed",
-        .enabled(if: GuardHarness.isRoot, "moves a process from group to group"),
+        .enabled(if: Privileges.canChangeUser, "moves a process from group to group"),
         arguments: [true, false])
     func escapedHolderKeepsLock(isAlone: Bool) throws {
         try self.withHolder { _, agent, holder, outside in
@@ -150,7 +151,7 @@ struct CgroupAttachmentTests {
 
     @Test(
         "G3: A holder outside its cgroup at the deadline is dead before the fence is reported",
-        .enabled(if: GuardHarness.isRoot, "moves a process from group to group"),
+        .enabled(if: Privileges.canChangeUser, "moves a process from group to group"),
         arguments: [LeaseDeadlinePolicy.freeze, .kill])
     func escapedHolderDiesBeforeFenceIsReported(onDeadline: LeaseDeadlinePolicy) throws {
         try self.withHolder(onDeadline: onDeadline) { _, agent, holder, outside in
@@ -163,7 +164,7 @@ struct CgroupAttachmentTests {
 
     @Test(
         "G3: A frozen holder that is moved out of its cgroup is killed",
-        .enabled(if: GuardHarness.isRoot, "moves a process from group to group"))
+        .enabled(if: Privileges.canChangeUser, "moves a process from group to group"))
     func frozenHolderIsKilledWhenMovedOut() throws {
         try self.withHolder { _, agent, holder, outside in
             try agent.renew(sequence: 2, hard: .milliseconds(400))
@@ -205,7 +206,7 @@ struct CgroupAttachmentTests {
 
     @Test(
         "G4: A holder outside its cgroup dies with the guard",
-        .enabled(if: GuardHarness.isRoot, "moves a process from group to group"))
+        .enabled(if: Privileges.canChangeUser, "moves a process from group to group"))
     func escapedHolderDiesWithGuard() throws {
         try self.withHolder { harness, _, holder, outside in
             try outside.move(holder.processID)
@@ -216,7 +217,7 @@ struct CgroupAttachmentTests {
 
     @Test(
         "G6: A run that leaves its cgroup is stopped, and ends only when it has exited",
-        .enabled(if: GuardHarness.isRoot, "moves a process from group to group"),
+        .enabled(if: Privileges.canChangeUser, "moves a process from group to group"),
         arguments: [true, false])
     func escapedRunCanBeStopped(immediately: Bool) throws {
         try self.withEscapedRun("trap '' TERM") { agent, spec, _ in
@@ -229,7 +230,7 @@ struct CgroupAttachmentTests {
 
     @Test(
         "G3: A run that left its cgroup is dead before the fence is reported",
-        .enabled(if: GuardHarness.isRoot, "moves a process from group to group"),
+        .enabled(if: Privileges.canChangeUser, "moves a process from group to group"),
         arguments: ["", "/bin/sleep 61.6 &"])
     func escapedRunDiesBeforeFenceIsReported(before: String) throws {
         try self.withEscapedRun(before) { agent, spec, processID in

@@ -121,7 +121,7 @@ struct ChildLauncherTests {
     @Test(
         "A launch on a hung file system fails at its deadline", .timed,
         .enabled(
-            if: GuardHarness.isRoot && access("/dev/fuse", R_OK | W_OK) == 0,
+            if: Privileges.canChangeUser && access("/dev/fuse", R_OK | W_OK) == 0,
             "mounts a file system by /dev/fuse"))
     func hungFileSystemFailsLaunchAtDeadline() throws {
         let timeLimit = TimeLimit()

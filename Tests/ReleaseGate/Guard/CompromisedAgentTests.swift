@@ -3,12 +3,13 @@ import GuardTestSupport
 import HoldfastCore
 import HoldfastGuardCore
 import HoldfastLinux
+import TestSupport
 import Testing
 
 /// Tests in which the agent ignores the host configuration, so that the guard must enforce it.
 @Suite(
     "A compromised agent", .serialized,
-    .enabled(if: GuardHarness.isRoot, "only root may launch as other users"))
+    .enabled(if: Privileges.canChangeUser, "only root may launch as other users"))
 struct CompromisedAgentTests: GuardSuite {
     private static let arguments = ["--agent", "daemon"]
     /// The user and group ID of `bin`.

@@ -3,12 +3,14 @@ import GuardTestSupport
 import HoldfastCore
 import HoldfastGuardCore
 import HoldfastLinux
+import TestSupport
 import Testing
 
 /// Tests of processes that move themselves out of their run's cgroup, which root can do.
 @Suite(
     "Escaped processes", .serialized,
-    .enabled(if: GuardHarness.canWriteCgroups && GuardHarness.isRoot, "only root may move itself"))
+    .enabled(
+        if: GuardHarness.canWriteCgroups && Privileges.canChangeUser, "only root may move itself"))
 struct EscapedProcessTests: GuardSuite {
     /// The path of the test's own cgroup, which no guard manages.
     private static let externalCgroup = CgroupPath.directory() ?? "/nonexistent"

@@ -3,6 +3,7 @@ import GuardTestSupport
 import HoldfastCore
 import HoldfastGuardCore
 import HoldfastLinux
+import TestSupport
 import Testing
 
 /// Tests in which the guard dies and neither an agent nor another guard cleans up (G10).
@@ -93,7 +94,7 @@ struct GuardDeathTests: GuardSuite {
 
     @Test(
         "G10: Processes in nested cgroups and processes that left their cgroup die with the guard",
-        .enabled(if: GuardHarness.canWriteCgroups && GuardHarness.isRoot, "moves processes"))
+        .enabled(if: GuardHarness.canWriteCgroups && Privileges.canChangeUser, "moves processes"))
     func nestedAndEscapedProcessesDie() throws {
         let sleepers = SleepProcesses()
         defer { sleepers.killAll() }
@@ -119,7 +120,7 @@ struct GuardDeathTests: GuardSuite {
 
     @Test(
         "G10: The jobs of an unprivileged guard die with it",
-        .enabled(if: GuardHarness.isRoot, "starts the guard as another user"))
+        .enabled(if: Privileges.canChangeUser, "starts the guard as another user"))
     func jobsOfUnprivilegedGuardDie() throws {
         let sleepers = SleepProcesses()
         defer { sleepers.killAll() }

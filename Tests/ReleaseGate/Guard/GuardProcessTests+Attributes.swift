@@ -2,6 +2,7 @@ import Glibc
 import GuardTestSupport
 import HoldfastCore
 import HoldfastGuardCore
+import TestSupport
 import Testing
 
 /// Tests of the process attributes, such as the umask, that a child sets before its exec.
@@ -23,7 +24,7 @@ extension GuardProcessTests {
 
     @Test(
         "A negative 'nice' value works for root and fails the launch for other users",
-        .enabled(if: GuardHarness.isRoot, "only root may launch as other users"))
+        .enabled(if: Privileges.canChangeUser, "only root may launch as other users"))
     func negativeNiceRequiresPrivilege() throws {
         try self.withGuard(nil, ["--users", "any"]) { _, agent in
             try agent.startSession()
@@ -46,7 +47,7 @@ extension GuardProcessTests {
     @Test(
         "The 'nice' value also applies to the child's autogroup, so it has effect between jobs",
         .enabled(
-            if: GuardHarness.isRoot && access("/proc/self/autogroup", F_OK) == 0,
+            if: Privileges.canChangeUser && access("/proc/self/autogroup", F_OK) == 0,
             "requires root and a kernel with autogroups"))
     func niceAppliesToAutogroup() throws {
         try self.withGuard(nil, ["--users", "any"]) { _, agent in

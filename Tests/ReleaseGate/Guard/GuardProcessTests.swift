@@ -170,7 +170,7 @@ struct GuardProcessTests: GuardSuite {
 
     @Test(
         "No child runs as the agent's user, who could request launches as any other user",
-        .enabled(if: GuardHarness.isRoot, "only root may launch as other users"))
+        .enabled(if: Privileges.canChangeUser, "only root may launch as other users"))
     func jobCannotRunAsAgentUser() throws {
         try self.withGuard(nil, ["--users", "any", "--agent", "4242"]) { _, agent in
             try agent.startSession()
@@ -187,7 +187,7 @@ struct GuardProcessTests: GuardSuite {
 
     @Test(
         "A child of another user has that user's identity and none of the guard's privileges",
-        .enabled(if: GuardHarness.isRoot, "only root may launch as other users"))
+        .enabled(if: Privileges.canChangeUser, "only root may launch as other users"))
     func childDropsGuardPrivileges() throws {
         try self.withGuard(nil, ["--users", "any"]) { _, agent in
             try agent.startSession()
@@ -342,7 +342,7 @@ struct GuardProcessTests: GuardSuite {
     @Test(
         "A subreaper guard distinguishes runs whose main processes had the same PID",
         .enabled(
-            if: GuardHarness.isRoot && access(lastPIDPath, W_OK) == 0,
+            if: Privileges.canChangeUser && access(lastPIDPath, W_OK) == 0,
             "only root may set the next PID"))
     func subreaperHandlesPIDReuse() throws {
         try self.withGuard(.subreaper) { _, agent in
@@ -568,7 +568,7 @@ struct GuardProcessTests: GuardSuite {
 
     @Test(
         "G4: The guard refuses to start as PID 1 of a container",
-        .enabled(if: GuardHarness.isRoot, "creates a PID namespace"))
+        .enabled(if: Privileges.canChangeUser, "creates a PID namespace"))
     func refusesToRunAsPID1() throws {
         let directory = try GuardHarness.makeDirectory()
         defer { try? FileManager.default.removeItem(atPath: directory) }
@@ -711,7 +711,7 @@ struct GuardProcessTests: GuardSuite {
 
     @Test(
         "An unprivileged guard launches jobs and reports its containment class",
-        .enabled(if: GuardHarness.isRoot, "without root, all other tests cover this"))
+        .enabled(if: Privileges.canChangeUser, "without root, all other tests cover this"))
     func unprivilegedGuardWorks() throws {
         // Other users need access to the guard's executable, but need not be able to read the build
         // directory.

@@ -218,7 +218,7 @@ struct GuardReexecTests: GuardSuite {
 
     @Test(
         "An unprivileged guard can also re-execute itself",
-        .enabled(if: GuardHarness.isRoot, "without root, all other tests cover this"))
+        .enabled(if: Privileges.canChangeUser, "without root, all other tests cover this"))
     func unprivilegedGuardReexecs() throws {
         let harness = try GuardHarness(user: 65534, directory: GuardHarness.makeDirectory())
         defer { harness.tearDown() }
@@ -453,7 +453,7 @@ struct GuardReexecTests: GuardSuite {
 
     @Test(
         "G7: A holder whose cgroup was removed affects no job, and keeps its lock",
-        .enabled(if: GuardHarness.canWriteCgroups && GuardHarness.isRoot))
+        .enabled(if: GuardHarness.canWriteCgroups && Privileges.canChangeUser))
     func removedCgroup() throws {
         try self.withGuard(.cgroup) { harness, agent in
             try agent.startSession()

@@ -3,6 +3,7 @@ import GuardTestSupport
 import HoldfastCore
 import HoldfastGuardCore
 import HoldfastLinux
+import TestSupport
 import Testing
 
 /// Tests that a new guard cleans up after a dead guard and starts serving, regardless of the state
@@ -178,7 +179,7 @@ struct OrphanCleanupTests {
 
     @Test(
         "A guard that an orphan blocks logs the PID, defers SIGHUP, and serves once it is gone",
-        .enabled(if: GuardHarness.isRoot, "mounts a file"))
+        .enabled(if: Privileges.canChangeUser, "mounts a file"))
     func blockedGuardLogsOrphanAndDefersReexec() throws {
         let name = "hf-test-stuck"
         let orphan = try OrphanedCgroup(of: name, 0)
@@ -199,7 +200,7 @@ struct OrphanCleanupTests {
 
     @Test(
         "A guard that is waiting for an orphan exits on SIGTERM",
-        .enabled(if: GuardHarness.isRoot, "mounts a file"))
+        .enabled(if: Privileges.canChangeUser, "mounts a file"))
     func blockedGuardExitsOnSIGTERM() throws {
         let name = "hf-test-asked"
         let orphan = try OrphanedCgroup(of: name, 0)

@@ -3,13 +3,14 @@ import GuardTestSupport
 import HoldfastCore
 import HoldfastGuardCore
 import HoldfastLinux
+import TestSupport
 import Testing
 
 /// Tests in which a root guard dies on a host with an unprivileged agent and a hostile user (G8,
 /// G10, S10).
 @Suite(
     "Guard death with an unprivileged agent and a hostile user", .serialized,
-    .enabled(if: GuardHarness.canWriteCgroups && GuardHarness.isRoot, "acts as other users"))
+    .enabled(if: GuardHarness.canWriteCgroups && Privileges.canChangeUser, "acts as other users"))
 struct OtherUserTests {
     private static let agentUser = 65534
     private static let hostileUserPrefix = "setpriv --reuid 65533 --regid 65533 --clear-groups"

@@ -3,6 +3,7 @@ import GuardTestSupport
 import HoldfastCore
 import HoldfastGuardCore
 import HoldfastLinux
+import TestSupport
 import Testing
 
 /// Tests of the signals, causes and measurements of runs without a plan (G20, G21).
@@ -88,7 +89,7 @@ struct RunOutcomeTests: GuardSuite {
 
     @Test(
         "Only the job's user can open its standard streams by name",
-        .enabled(if: GuardHarness.isRoot, "only root may launch as other users"))
+        .enabled(if: Privileges.canChangeUser, "only root may launch as other users"))
     func standardStreams() throws {
         try self.withGuard(nil, ["--users", "any"]) { _, agent in
             try agent.startSession()

@@ -4,12 +4,14 @@ import HoldfastCore
 import HoldfastGuardCore
 import HoldfastLinux
 import HoldfastRunCore
+import TestSupport
 import Testing
 
 /// Tests of a real guard with the real `holdfast-run`, and with hostile programs in its place (G19,
 /// G20).
 @Suite(
-    "The guard and its runners", .serialized, .enabled(if: GuardHarness.isRoot, "switches users"))
+    "The guard and its runners", .serialized,
+    .enabled(if: Privileges.canChangeUser, "switches users"))
 struct RunnerChannelTests: GuardSuite {
     private static let nobody: UInt32 = 65534
 

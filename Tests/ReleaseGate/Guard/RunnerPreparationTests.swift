@@ -3,9 +3,10 @@ import GuardTestSupport
 import HoldfastCore
 import HoldfastGuardCore
 import HoldfastRunCore
+import TestSupport
 import Testing
 
-@Suite("The runner prepares a job", .serialized, .enabled(if: GuardHarness.isRoot))
+@Suite("The runner prepares a job", .serialized, .enabled(if: Privileges.canChangeUser))
 struct RunnerPreparationTests: GuardSuite {
     /// Gives the guard an empty /run and /var/lib of its own.
     private static let isolated = [

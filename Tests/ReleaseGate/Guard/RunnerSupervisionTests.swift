@@ -3,9 +3,10 @@ import GuardTestSupport
 import HoldfastCore
 import HoldfastGuardCore
 import HoldfastRunCore
+import TestSupport
 import Testing
 
-@Suite("The runner supervises a job", .serialized, .enabled(if: GuardHarness.isRoot))
+@Suite("The runner supervises a job", .serialized, .enabled(if: Privileges.canChangeUser))
 struct RunnerSupervisionTests: GuardSuite {
     /// A shell function that sends its argument from a process that exits at once.
     private static let notify = """

@@ -3,12 +3,14 @@ import GuardTestSupport
 import HoldfastCore
 import HoldfastGuardCore
 import HoldfastLinux
+import TestSupport
 import Testing
 
 /// Tests of jobs in uninterruptible sleep, which neither freeze nor die (G11).
 @Suite(
     "Stuck jobs", .serialized,
-    .enabled(if: GuardHarness.isRoot && access("/dev/fuse", W_OK) == 0, "mounts a FUSE file system")
+    .enabled(
+        if: Privileges.canChangeUser && access("/dev/fuse", W_OK) == 0, "mounts a FUSE file system")
 )
 struct StuckJobTests: GuardSuite {
     @Test(

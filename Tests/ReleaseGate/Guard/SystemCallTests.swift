@@ -4,12 +4,13 @@ import HoldfastCore
 import HoldfastGuardCore
 import HoldfastLinux
 import HoldfastRunCore
+import TestSupport
 import Testing
 
 /// Compares a trace of the guard's thread with the tables in system-calls.md (G12).
 @Suite(
     "Guard system calls", .serialized,
-    .enabled(if: GuardHarness.isRoot && access("/usr/bin/strace", X_OK) == 0, "needs strace"))
+    .enabled(if: Privileges.canChangeUser && access("/usr/bin/strace", X_OK) == 0, "needs strace"))
 struct SystemCallTests: GuardSuite {
     /// Returns the names in the first column of the table under `heading` in system-calls.md.
     private static func documented(under heading: String) throws -> Set<String> {

@@ -233,6 +233,4 @@ package final class GuardHarness: Sendable {
         guard let parentPath = CgroupPath.directory() else { return false }
         return access(parentPath, W_OK) == 0
     }
-
-    package static var isRoot: Bool { geteuid() == 0 }
 }

@@ -1,4 +1,5 @@
 import Glibc
+import TestSupport
 import Testing
 
 /// A FUSE file system that accepts a request and never responds to it.
@@ -14,7 +15,7 @@ package final class HungFileSystem {
     package let path: String
     private var device: Int32
 
-    package static var isAvailable: Bool { geteuid() == 0 && access("/dev/fuse", W_OK) == 0 }
+    package static var isAvailable: Bool { Privileges.canMount && access("/dev/fuse", W_OK) == 0 }
 
     /// Mounts a directory, or a single file, at `path`.
     package init(in directory: String, isFile: Bool = false) throws {

@@ -35,7 +35,7 @@ struct RecoveryRouteTests {
 
     @Test(
         "Only an administrator can download a backup, whatever other users may read",
-        .enabled(if: Privileges.isRoot, "requires root to act as another user"),
+        .enabled(if: Privileges.canChangeUser, "requires root to act as another user"),
         arguments: [HostConfiguration.AccessControl.Visibility.state, .everything])
     func backupRequiresAdministrator(others: HostConfiguration.AccessControl.Visibility) throws {
         let server = try TestServer(access: APIAuthorizationPolicy(agentUserID: 0, others: others))

@@ -173,7 +173,7 @@ struct APIServerTests {
 
     @Test(
         "A read-only user can read state but cannot change it",
-        .enabled(if: Privileges.isRoot, "requires root to act as another user"))
+        .enabled(if: Privileges.canChangeUser, "requires root to act as another user"))
     func readOnlyUser() throws {
         // Root has every permission, so the requests are sent as another user.
         let server = try TestServer(access: APIAuthorizationPolicy(agentUserID: 0))

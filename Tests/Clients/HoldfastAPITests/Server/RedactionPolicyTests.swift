@@ -56,7 +56,7 @@ struct RedactionPolicyTests {
 
     @Test(
         "Other users see where a job runs, but not its command or environment",
-        .enabled(if: Privileges.isRoot, "requires root to act as another user"))
+        .enabled(if: Privileges.canChangeUser, "requires root to act as another user"))
     func redactsCommandAndEnvironment() throws {
         let server = try Self.makeServer(.state)
         defer { server.stop() }
@@ -78,7 +78,7 @@ struct RedactionPolicyTests {
 
     @Test(
         "Other users cannot read values or logs, except the logs of their own jobs",
-        .enabled(if: Privileges.isRoot, "requires root to act as another user"))
+        .enabled(if: Privileges.canChangeUser, "requires root to act as another user"))
     func deniesLogsAndValues() throws {
         let server = try Self.makeServer(.state)
         defer { server.stop() }
@@ -111,7 +111,7 @@ struct RedactionPolicyTests {
 
     @Test(
         "The access setting 'everything' shows all data, and 'nothing' shows none",
-        .enabled(if: Privileges.isRoot, "requires root to act as another user"))
+        .enabled(if: Privileges.canChangeUser, "requires root to act as another user"))
     func accessSettings() throws {
         let open = try Self.makeServer(.everything)
         defer { open.stop() }

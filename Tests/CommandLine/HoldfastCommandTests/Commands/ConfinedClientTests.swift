@@ -7,11 +7,10 @@ import Testing
 
 /// Whether this machine lets root create namespaces, which a container without privileges does not.
 private let canConfine =
-    Privileges.isRoot
-    && (try? TestProcess(["/usr/bin/unshare", "--pid", "--user", "--fork", "/bin/true"]))?
-        .waitForExit().status == 0
+    Privileges.canChangeUser
+    && Privileges.canRun("unshare --pid --fork true; unshare --user true")
 
-@Suite("Clients in containers and sandboxes", .enabled(if: canConfine))
+@Suite("Clients in containers and sandboxes", .enabled(if: canConfine, "requires namespaces"))
 struct ConfinedClientTests {
     @Test(
         "Root has only its grants once it is confined",

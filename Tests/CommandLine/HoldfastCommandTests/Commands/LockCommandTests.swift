@@ -202,8 +202,13 @@ struct LockCommandTests {
         // The process that is registered with the agent forwards the signals that it receives.
         let reaper = try #require(server.lockRequests.first?.pid)
         #expect(reaper != survivor && kill(reaper, SIGTERM) == 0)
-        for _ in 0..<1000 where Self.processState(reaper) != nil { usleep(10_000) }
-        #expect(kill(survivor, 0) != 0 && kill(reaper, 0) != 0)
+        // Without an init process, an orphan remains as a zombie.
+        var hasExited: Bool { Self.processState(reaper) ?? "Z" == "Z" }
+        for _ in 0..<1000 {
+            if hasExited { break }
+            usleep(10_000)
+        }
+        #expect(hasExited && kill(survivor, 0) != 0)
     }
 
     // MARK: - Signals

@@ -152,7 +152,8 @@ extension EndToEndTests {
 
         @Test(
             "A disk that fills suddenly is reported, whether or not a write fails first",
-            .enabled(if: Privileges.isRoot), .timeLimit(.minutes(5)), arguments: [false, true])
+            .enabled(if: Privileges.canChangeUser), .timeLimit(.minutes(5)),
+            arguments: [false, true])
         func fullDisk(isWriting: Bool) throws {
             try Cluster.run { cluster in
                 let host = cluster.hosts[2]

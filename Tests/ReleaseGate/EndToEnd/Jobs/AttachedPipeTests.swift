@@ -90,7 +90,8 @@ extension EndToEndTests {
             }
         }
 
-        @Test("Another user cannot read from a run's socket", .enabled(if: Privileges.isRoot))
+        @Test(
+            "Another user cannot read from a run's socket", .enabled(if: Privileges.canChangeUser))
         func otherUser() throws {
             try Cluster.runFormed(.init(size: 1)) { cluster in
                 let intruder = """
@@ -116,7 +117,7 @@ extension EndToEndTests {
 
         @Test(
             "A viewer cannot attach, and an operator cannot attach to a run of an administrator",
-            .enabled(if: Privileges.isRoot))
+            .enabled(if: Privileges.canChangeUser))
         func roles() throws {
             try Cluster.run(.init(size: 2)) { cluster in
                 try cluster.hosts[0].configure("access", "{operators: sys}")

@@ -4,7 +4,7 @@ import Testing
 @testable import ClusterHarness
 
 extension EndToEndTests {
-    @Suite("Permissions of job sockets", .enabled(if: Privileges.isRoot))
+    @Suite("Permissions of job sockets", .enabled(if: Privileges.canChangeUser))
     struct SocketPermissionTests {
         @Test(
             "Every host enforces owner, group and mode on both sockets that reach a job",

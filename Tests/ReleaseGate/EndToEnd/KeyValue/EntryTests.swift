@@ -265,7 +265,7 @@ extension EndToEndTests {
 
         @Test(
             "Only root can bind an entry to another user's process",
-            .enabled(if: Privileges.isRoot, "needs root to run as another user"),
+            .enabled(if: Privileges.canChangeUser, "needs root to run as another user"),
             .timeLimit(.minutes(3)))
         func bindingToOtherUsersProcess() throws {
             try Cluster.runFormed(.init(jobsAreOperators: true)) { cluster in

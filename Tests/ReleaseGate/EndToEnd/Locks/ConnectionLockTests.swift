@@ -3,6 +3,7 @@ import Holdfast
 import HoldfastAPI
 import HoldfastCommand
 import HoldfastCore
+import TestSupport
 import Testing
 
 @testable import ClusterHarness
@@ -141,7 +142,8 @@ extension EndToEndTests {
 
         @Test(
             "G26: A child that is started under the lock stops with the holder, unless it releases",
-            .timeLimit(.minutes(3)), .enabled(if: getuid() == 0), arguments: Ending.allCases)
+            .timeLimit(.minutes(3)), .enabled(if: Privileges.canChangeUser),
+            arguments: Ending.allCases)
         func childStopsWithHolder(ending: Ending) throws {
             try Cluster.runFormed { cluster in
                 let (host, path) = (cluster.hosts[0], cluster.scratch.path)
@@ -200,7 +202,7 @@ extension EndToEndTests {
 
         @Test(
             "G26: The connection that a crash closes does not count as a release",
-            .timeLimit(.minutes(3)), .enabled(if: getuid() == 0))
+            .timeLimit(.minutes(3)), .enabled(if: Privileges.canChangeUser))
         func crashIsNoRelease() throws {
             try Cluster.runFormed(Cluster.Options(size: 1)) { cluster in
                 let holder = """

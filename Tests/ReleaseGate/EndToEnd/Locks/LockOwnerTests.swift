@@ -6,7 +6,7 @@ import Testing
 @testable import ClusterHarness
 
 extension EndToEndTests {
-    @Suite("Lock owners", .enabled(if: Privileges.isRoot), .timeLimit(.minutes(3)))
+    @Suite("Lock owners", .enabled(if: Privileges.canChangeUser), .timeLimit(.minutes(3)))
     struct LockOwnerTests {
         private static let nobody = TestAccount.nobody.commandPrefix.joined(separator: " ")
         private static let other = TestAccount.jobs.commandPrefix.joined(separator: " ")

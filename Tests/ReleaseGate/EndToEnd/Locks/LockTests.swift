@@ -189,7 +189,8 @@ extension EndToEndTests {
 
         @Test(
             "G13: The command starts in the cgroup that holds its lock, which is removed afterward",
-            .timeLimit(.minutes(3)), .enabled(if: Privileges.canCreateCgroups && geteuid() == 0))
+            .timeLimit(.minutes(3)),
+            .enabled(if: Privileges.canCreateCgroups && Privileges.canChangeUser))
         func commandStartsInItsCgroup() throws {
             try Cluster.runFormed { cluster in
                 let holder = try LockProcess(

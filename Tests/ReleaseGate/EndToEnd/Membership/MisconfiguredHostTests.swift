@@ -150,7 +150,7 @@ extension EndToEndTests {
 
         @Test(
             "After a failed write the agent waits for space, and jobs run until the deadline (D2)",
-            .enabled(if: Privileges.isRoot), .timeLimit(.minutes(3)))
+            .enabled(if: Privileges.canChangeUser), .timeLimit(.minutes(3)))
         func fullDisk() throws {
             try Cluster.run(Cluster.Options(leaseSeconds: 4)) { cluster in
                 let host = cluster.hosts[0]

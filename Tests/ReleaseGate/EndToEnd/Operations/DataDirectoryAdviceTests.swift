@@ -11,7 +11,7 @@ extension EndToEndTests {
     /// Tests the advice that the agent prints when it cannot start.
     ///
     /// Each test breaks a host, reads the agent's error, and follows the advice.
-    @Suite("Startup advice", .enabled(if: Privileges.isRoot), .timeLimit(.minutes(4)))
+    @Suite("Startup advice", .enabled(if: Privileges.canChangeUser), .timeLimit(.minutes(4)))
     struct DataDirectoryAdviceTests {
         /// A way to make a single host fail at startup, with the expected advice and the repair.
         ///

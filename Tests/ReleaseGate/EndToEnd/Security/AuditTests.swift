@@ -4,7 +4,7 @@ import Testing
 @testable import ClusterHarness
 
 extension EndToEndTests {
-    @Suite("Audit trail of a cluster", .enabled(if: Privileges.isRoot))
+    @Suite("Audit trail of a cluster", .enabled(if: Privileges.canChangeUser))
     struct AuditTests {
         @Test(
             "Every voter records the user and key of each change, task and backup",

@@ -9,7 +9,7 @@ extension EndToEndTests {
     struct BlockedEventLoopTests {
         @Test(
             "Lingering sockets that one client sends do not delay other clients",
-            .enabled(if: Privileges.isRoot))
+            .enabled(if: Privileges.canChangeUser))
         func lingeringSockets() throws {
             try Cluster.runFormed(.init(size: 1, leaseSeconds: 3)) { cluster in
                 let host = cluster.hosts[0]
@@ -124,7 +124,8 @@ extension EndToEndTests {
 
         @Test(
             "Locked pipes from clients and jobs block neither the agent's loops nor its exit",
-            .enabled(if: Privileges.isRoot), .timeLimit(.minutes(2)), arguments: [true, false])
+            .enabled(if: Privileges.canChangeUser), .timeLimit(.minutes(2)),
+            arguments: [true, false])
         func sentPipes(isOldKernel: Bool) throws {
             try Cluster.runFormed(.init(size: 1, leaseSeconds: 10)) { cluster in
                 let host = cluster.hosts[0]

@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastAPI
 import HoldfastCommand
+import TestSupport
 import Testing
 
 @testable import ClusterHarness
@@ -10,7 +11,7 @@ extension EndToEndTests {
     struct ClientCertificateTests {
         @Test(
             "A client uses the second address of a name if the first one is silent",
-            .enabled(if: geteuid() == 0, "needs a mount namespace"), .timeLimit(.minutes(3)))
+            .enabled(if: Privileges.canMount, "needs a mount namespace"), .timeLimit(.minutes(3)))
         func secondAddress() throws {
             try Cluster.run(Cluster.Options(size: 1)) { cluster in
                 let (host, port) = (cluster.hosts[0], try FreePorts.find(1)[0])

@@ -6,7 +6,7 @@ import Testing
 @testable import ClusterHarness
 
 extension EndToEndTests {
-    @Suite("File access on a host", .enabled(if: Privileges.isRoot))
+    @Suite("File access on a host", .enabled(if: Privileges.canChangeUser))
     struct FileAccessTests {
         @Test(
             "Keys cannot escape the log directory, and other users can access only the API socket",

@@ -4,7 +4,7 @@ import Testing
 @testable import ClusterHarness
 
 extension EndToEndTests {
-    @Suite("Grants", .enabled(if: Privileges.isRoot), .timeLimit(.minutes(5)))
+    @Suite("Grants", .enabled(if: Privileges.canChangeUser), .timeLimit(.minutes(5)))
     struct GrantTests {
         /// Defines the shell functions `app` and `other`, which run `holdfast` as two users.
         private static let users = """

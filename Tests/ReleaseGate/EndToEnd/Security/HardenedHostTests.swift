@@ -5,7 +5,7 @@ import Testing
 @testable import ClusterHarness
 
 extension EndToEndTests {
-    @Suite("Hardened hosts", .enabled(if: Privileges.isRoot, "needs the packaged layout"))
+    @Suite("Hardened hosts", .enabled(if: Privileges.canChangeUser, "needs the packaged layout"))
     struct HardenedHostTests {
         private static let settings = [
             ("users", "[bin, man, root, daemon]"),

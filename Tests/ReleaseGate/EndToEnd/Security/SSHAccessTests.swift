@@ -6,7 +6,7 @@ import Testing
 
 extension EndToEndTests {
     /// Tests CLI commands that reach the agent over SSH, as they do from another machine.
-    @Suite("Remote access over SSH", .enabled(if: Privileges.isRoot))
+    @Suite("Remote access over SSH", .enabled(if: Privileges.canChangeUser))
     struct SSHAccessTests {
         /// A script that runs an OpenSSH server with its own keys and configuration.
         private static let serverScript = """

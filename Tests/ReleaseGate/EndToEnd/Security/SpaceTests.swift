@@ -6,7 +6,7 @@ import Testing
 @testable import ClusterHarness
 
 extension EndToEndTests {
-    @Suite("Quotas and full disks", .enabled(if: Privileges.isRoot), .timeLimit(.minutes(5)))
+    @Suite("Quotas and full disks", .enabled(if: Privileges.canChangeUser), .timeLimit(.minutes(5)))
     struct SpaceTests {
         /// Defines `fill PREFIX COMMAND...`, which writes values of 60 kB until one is refused.
         private static let fill = """

@@ -1,4 +1,5 @@
 import Glibc
+import TestSupport
 
 /// A loop-mounted ext4 file system for one host's data, which a test can stall.
 ///
@@ -15,7 +16,7 @@ final class StallingDisk {
     private static let umountPath = "/bin/umount"
 
     static var isAvailable: Bool {
-        getuid() == 0 && access("/dev/loop-control", R_OK | W_OK) == 0
+        Privileges.canMount && access("/dev/loop-control", R_OK | W_OK) == 0
             && [Self.mkfsPath, Self.mountPath, Self.umountPath].allSatisfy(TestFile.exists)
     }
 

@@ -71,7 +71,7 @@ final class NetworkNamespace: Sendable {
 
     /// Whether this process can create a network namespace with a TAP device.
     static let isAvailable: Bool = {
-        guard getuid() == 0, access(NetworkNamespace.nsenterPath, X_OK) == 0 else { return false }
+        guard access(NetworkNamespace.nsenterPath, X_OK) == 0 else { return false }
         return (try? NetworkNamespace(254)) != nil
     }()
 

@@ -8,10 +8,8 @@ import enum HoldfastLinux.CgroupPath
 extension Privileges {
     /// The command prefix that runs a command in a new PID namespace.
     static let pidNamespacePrefix = ["/usr/bin/unshare", "--pid", "--fork", "--mount-proc"]
-    static let canCreatePIDNamespaces: Bool = {
-        let probe = try? ChildProcess(Self.pidNamespacePrefix + ["true"], output: "/dev/null")
-        return probe?.waitForExit(10) == .exited(0)
-    }()
+    static let canCreatePIDNamespaces = Self.canRun(
+        Self.pidNamespacePrefix.joined(separator: " ") + " true")
 
     /// Whether this process can give each `TestHost` its own network namespace.
     static var canCreateNetworkNamespaces: Bool { NetworkNamespace.isAvailable }

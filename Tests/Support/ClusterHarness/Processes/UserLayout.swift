@@ -13,10 +13,10 @@ enum UserLayout: Equatable {
     /// The packaged layout if the tests run as root, and otherwise a single user.
     ///
     /// Only root can switch users.
-    static var standard: Self { Privileges.isRoot ? .packaged : .single(nil) }
+    static var standard: Self { Privileges.canChangeUser ? .packaged : .single(nil) }
 
     /// The layout in which one unprivileged user runs the guard, the agent and the jobs.
-    static var unprivileged: Self { .single(Privileges.isRoot ? .nobody : nil) }
+    static var unprivileged: Self { .single(Privileges.canChangeUser ? .nobody : nil) }
 
     var guardAccount: TestAccount? { self.account(packaged: nil) }
     var agentAccount: TestAccount? { self.account(packaged: .agent) }

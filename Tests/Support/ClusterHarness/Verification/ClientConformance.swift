@@ -50,7 +50,7 @@ struct ClientConformance {
     private let cluster: Cluster
     private let command: [String]
     /// The user of the actors, who has only grants, or `nil` if the test cannot change users.
-    private var account: TestAccount? { Privileges.isRoot ? .nobody : nil }
+    private var account: TestAccount? { Privileges.canChangeUser ? .nobody : nil }
 
     /// Runs the scenarios for the actor that `command` starts.
     ///
@@ -78,16 +78,25 @@ struct ClientConformance {
             try suite.semaphore()
             try suite.warnings()
             try suite.forwardedSocket()
-            if Privileges.canCreatePIDNamespaces { try suite.container() }
+            if Self.runs("container", if: Privileges.canCreatePIDNamespaces) {
+                try suite.container()
+            }
             if !onlyLocks {
                 try suite.values()
                 try suite.election()
                 try suite.tasksAndJobs()
             }
             try suite.laterAgent(onlyLocks: onlyLocks)
-            if options.isNetworked { try suite.partition() }
+            if Self.runs("partition", if: options.isNetworked) { try suite.partition() }
             try suite.silentAgent()
         }
+    }
+
+    /// Returns `isPossible`, and reports a scenario that is not like a skipped test.
+    private static func runs(_ scenario: String, if isPossible: Bool) -> Bool {
+        let line = "- Test \"Client scenario: \(scenario)\" skipped: requires namespaces\n"
+        if !isPossible { write(STDERR_FILENO, line, line.utf8.count) }
+        return isPossible
     }
 
     /// Starts an actor on the host with this index.
@@ -214,10 +223,10 @@ struct ClientConformance {
     private func silentAgent() throws {
         let holder = try self.start("hold app/silent 60 STOP notify", at: 1)
         let token = try holder.number(after: "held")
-        // Only root can give a process a clock of its own.
         let shifted =
-            self.account == nil
-            ? [] : ["/usr/bin/unshare", "--time", "--boottime=9999", "--kill-child"]
+            Self.runs(
+                "shifted clock", if: Privileges.canRun("unshare --time --boottime=1 --fork true"))
+            ? ["/usr/bin/unshare", "--time", "--boottime=9999", "--kill-child"] : []
         let other = try self.start("hold app/shifted 60 STOP notify", at: 1, prefix: shifted)
         let paused = try self.start("hold app/paused 60 STOP notify", at: 1)
         for actor in [other, paused] { try actor.wait(for: "held") }
