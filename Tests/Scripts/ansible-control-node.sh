@@ -1,6 +1,7 @@
+# shellcheck shell=bash
 # Functions that run the Ansible example from the machine h9. Source this file after systemd-machines.sh.
 
-example=$run/shared/ansible
+example=${run:?}/shared/ansible
 
 prepare_control_node() { # PACKAGE HOST...
     cp -r examples/ansible "$example"

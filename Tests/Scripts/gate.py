@@ -104,6 +104,9 @@ def script_phases():
         "fuzz": [script("compute", "Tests/Scripts/run-fuzzer 15", ["Tests/ReleaseGate/Fuzz", "examples", "units"], ())],
         "sanitizer": [script("pool", "Tests/Scripts/check-sanitizer",
                              [*EVERYDAY_TESTS, "Tests/ReleaseGate/Guard"], ("tests",))],
+        "confined": [script("pool", "Tests/Scripts/check-confined", [*EVERYDAY_TESTS, "Tests/Scripts/run-confined"],
+                            ("tests",), weight=3)],
+        "shell": [script("pool", "Tests/Scripts/check-shell", EVERYTHING, ())],
         "swiftpm": [
             script("compute", "Tests/Scripts/check-swift-commands", EVERYDAY_TESTS, ())],
         "budgets": [script("quiet", f"Tests/Scripts/check-budgets {programs}", weight=STAGES["quiet"])],
@@ -145,8 +148,8 @@ TEST_PHASES = {
     "etcd": rf"^SmokeTests\.SmokeTests|^HoldfastEngineTests|{ON_ETCD}",
     "postgresql": rf"^SmokeTests\.SmokeTests|^HoldfastEngineTests|{ON_POSTGRESQL}",
 }
-PHASES = ("package mutants models simulation fuzz sanitizer swiftpm components end-to-end chaos etcd postgresql "
-          "budgets install release limits manual interfaces").split()
+PHASES = ("package mutants models simulation fuzz sanitizer confined shell swiftpm components end-to-end chaos "
+          "etcd postgresql budgets install release limits manual interfaces").split()
 
 
 def debian_packages(phase):
@@ -162,6 +165,8 @@ def debian_packages(phase):
                               "slirp4netns uidmap catatonit busybox-static golang-go openssh-server gunicorn python3-flask "
                               "python3-fastapi python3-uvicorn",
         "sanitizer": tests,
+        "confined": tests + "python3-seccomp tini",
+        "shell": "shellcheck",
         "chaos": tests,
         "etcd": tests + "etcd-server etcd-client",
         "postgresql": tests + "postgresql-15 pgbouncer",
@@ -278,7 +283,7 @@ class Gate:
         self.phases, self.is_debug = phases, "--debug" in options
         self.is_regular = not (selection or self.is_debug or any(
             name.startswith("HOLDFAST_") for name in os.environ))
-        self.builds_tools = bool({"components", "sanitizer"} & {*phases}) and not (selection or self.is_debug)
+        self.builds_tools = bool({"components", "sanitizer", "confined"} & {*phases}) and not (selection or self.is_debug)
         os.environ.setdefault("HOLDFAST_SEED", str(random.randrange(1, 10**9)))
         os.environ["HOLDFAST_GATE"] = "debug" if self.is_debug else "1"
         if not self.is_debug:
@@ -424,7 +429,7 @@ def main(arguments):
         fail(77, "the gate must run as root, because it creates namespaces, cgroups and file systems\n"
                  "hint: run 'sudo env \"PATH=$PATH\" Tests/gate', or 'Tests/run' for the everyday tests")
     # Variables such as HOLDFAST_CHAOS_FAULTS must not reduce a whole run.
-    ignored = "EARLIER_PACKAGE|GATE|PROGRAMS|STRICT|TESTS|TEST_ENGINE|UPDATE_GOLDEN" if phases else "(?!SEED$).*"
+    ignored = "EARLIER_PACKAGE|GATE|PROGRAMS|TESTS|TEST_ENGINE|UPDATE_GOLDEN" if phases else "(?!SEED$).*"
     for name in [name for name in os.environ if re.fullmatch(f"HOLDFAST_({ignored})", name)]:
         del os.environ[name]
     if "--update-golden" in options:

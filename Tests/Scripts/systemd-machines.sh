@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # Functions that create, boot and destroy machines with their own systemd. Source this file as root.
 #
 # Each machine is an overlay of this machine's root file system in its own namespaces. /shared is the
@@ -67,8 +68,7 @@ boot() { # NAME
 }
 
 booted() { # NAME
-    local try
-    for try in $(seq 200); do
+    for _ in $(seq 200); do
         if on "$1" systemctl is-system-running 2>/dev/null |
             grep -qE 'running|degraded'; then return; fi
         sleep 0.05
