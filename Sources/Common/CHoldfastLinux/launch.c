@@ -133,7 +133,7 @@ static long close_foreign_descriptors(struct holdfast_launch *plan) {
         plan->report = 3;
     }
     long result = call(SYS_close_range, 3 + count, ~0U, 0, 0, 0);
-    if (result != -ENOSYS) return result;
+    if (result != -ENOSYS && result != -EPERM) return result;
     /* close_range(2) is not available before Linux 5.9. */
     long limit = plan->open_files_hard < 131072 ? (long)plan->open_files_hard : 131072;
     for (long fd = 3 + count; fd < limit; fd++) call(SYS_close, fd, 0, 0, 0, 0);

@@ -7,6 +7,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/fsuid.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -252,11 +254,26 @@ static int search_environment(int fd, const char *prefix, char *value, size_t si
     return found;
 }
 
+/* Without CAP_SYS_PTRACE, root can open the file only as its owner. That affects only this thread. */
+static int open_environment(int proc, pid_t number) {
+    int fd = open_entry(proc, number, "environ");
+    if (fd != -EACCES || geteuid() != 0) return fd;
+    char name[24];
+    struct stat owner;
+    snprintf(name, sizeof name, "/proc/%d", number);
+    if (stat(name, &owner) < 0) return fd;
+    int group = setfsgid(owner.st_gid), user = setfsuid(owner.st_uid);
+    fd = open_entry(proc, number, "environ");
+    setfsuid((uid_t)user);
+    setfsgid((gid_t)group);
+    return fd;
+}
+
 int holdfast_find_environment(
     int proc, pid_t number, const char *prefix, char *value, size_t size) {
     /* An empty file means no environment, or an exec since the file was opened, so retry. */
     for (int attempt = 0; attempt < 3; attempt++) {
-        int fd = open_entry(proc, number, "environ");
+        int fd = open_environment(proc, number);
         if (fd < 0) return fd;
         int result = search_environment(fd, prefix, value, size);
         close(fd);

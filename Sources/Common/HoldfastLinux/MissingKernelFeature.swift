@@ -34,7 +34,17 @@ package struct MissingKernelFeature: UserFacingError, Equatable, Sendable {
         var info = siginfo_t()
         // 3 is P_PIDFD. A kernel that has it answers that this process is not its own child.
         let waited = waitid(idtype_t(3), id_t(pidfd), &info, WEXITED | WNOHANG) < 0 ? -errno : 0
-        return missing("pidfd_send_signal", holdfast_pidfd_send_signal(pidfd, 0))
+        // glibc does without clone3 only if the error is ENOSYS.
+        var (thread, attributes) = (pthread_t(), pthread_attr_t())
+        pthread_attr_init(&attributes)
+        pthread_attr_setstacksize(&attributes, 128 << 10)
+        let threadError = pthread_create(&thread, &attributes, { _ in nil }, nil)
+        if threadError == 0 { pthread_join(thread, nil) }
+        var timer: timer_t?
+        let timed = timer_create(CLOCK_BOOTTIME, nil, &timer) < 0 ? -errno : timer_delete(timer)
+        return missing("clone3", threadError == EPERM ? -EPERM : 0) ?? missing(
+            "timer_create", timed) ?? missing(
+                "pidfd_send_signal", holdfast_pidfd_send_signal(pidfd, 0))
             ?? missing("waitid for a pidfd", waited)
     }
 }

@@ -21,8 +21,8 @@ extension RunOutcome.Cause {
         let cause = self.text(termination, details)
         guard details.wasUntaggedProcessKilled else { return cause }
         return (cause.map { $0 + "; " } ?? "")
-            + "a detached process, possibly of this run, was killed because it had reset its "
-            + "environment and its limits"
+            + "a detached process, possibly of this run, was killed because nothing identified "
+            + "its job (set 'user' instead of using su or sudo)"
     }
 
     private func text(_ termination: RunOutcome.Termination, _ details: RunDetails) -> String? {

@@ -22,8 +22,9 @@ package struct GuardStartupError: UserFacingError, Equatable {
     static func system(_ summary: String, _ failure: SystemCallFailure) -> GuardStartupError {
         GuardStartupError(
             summary, why: "\(failure.call): \(failure.why)",
-            // 38 is ENOSYS.
-            next: failure.errorNumber == 38 ? MissingKernelFeature.advice : failure.next,
+            // EPERM and ENOSYS.
+            next: [1, 38].contains(failure.errorNumber)
+                ? MissingKernelFeature.advice : failure.next,
             failure.exitStatus)
     }
 }
