@@ -58,7 +58,9 @@ extension RecordSamples {
                 + Self.columns(directory + "/rows.db", "rows", key: "key")
                 + [
                     EncodedSample(
-                        "store.mark", try Self.contents(of: directory + "/data/store.mark"))
+                        "store.mark",
+                        // The rest has a random salt, and `DurableDatabaseTests` has its sample.
+                        Array(try Self.contents(of: directory + "/data/store.mark").prefix(12)))
                 ]
         }
     }

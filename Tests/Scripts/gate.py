@@ -109,6 +109,7 @@ def script_phases():
         "shell": [script("pool", "Tests/Scripts/check-shell", EVERYTHING, ())],
         "swiftpm": [
             script("compute", "Tests/Scripts/check-swift-commands", EVERYDAY_TESTS, ())],
+        "disks": [script("pool", f"Tests/Scripts/check-disk-errors {programs}")],
         "budgets": [script("quiet", f"Tests/Scripts/check-budgets {programs}", weight=STAGES["quiet"])],
         "install": [
             script("quiet", f"Tests/Scripts/check-package {deb}", MACHINES),
@@ -149,7 +150,7 @@ TEST_PHASES = {
     "postgresql": rf"^SmokeTests\.SmokeTests|^HoldfastEngineTests|{ON_POSTGRESQL}",
 }
 PHASES = ("package mutants models simulation fuzz sanitizer confined shell swiftpm components end-to-end chaos "
-          "etcd postgresql budgets install release limits manual interfaces").split()
+          "etcd postgresql disks budgets install release limits manual interfaces").split()
 
 
 def debian_packages(phase):
@@ -170,6 +171,7 @@ def debian_packages(phase):
         "chaos": tests,
         "etcd": tests + "etcd-server etcd-client",
         "postgresql": tests + "postgresql-15 pgbouncer",
+        "disks": "e2fsprogs iproute2 python3-fusepy",
         "budgets": "valgrind",
         "install": machines + "curl rpm",
         "release": machines + "ansible-core ansible-lint apt-utils curl gnupg openssh-client openssh-server "

@@ -126,10 +126,9 @@ package final class Agent: Sendable {
             self.configuration, acceptor: durable.acceptor, security: security)
         partialInfo.crashHistory = CrashHistory(
             socket: self.configuration.socket, at: WallClock.read())
-        partialInfo.replacementSteps = self.startupAdvice.rejoinSteps(self.configuration.name.text)
+        partialInfo.advice = self.startupAdvice
         partialInfo.configurationFile = ConfigurationFile.absolutePath(self.source.file)
         partialInfo.store = StoreDriver(self.configuration)
-        let hostInfo = partialInfo
         try LogDirectory.create(self.configuration.logsDirectory)
         let (loop, state) = (self.loop, self.leaseLoopState)
         let apiLoop = self.apiGroup.next()
@@ -164,6 +163,8 @@ package final class Agent: Sendable {
             })
         CurrentThread.disableRealtimePriority()
         let sequences = self.startSequences(commands)
+        partialInfo.sequences = sequences
+        let hostInfo = partialInfo
         let health = try loop.submit {
             let components = self.assemble(
                 durable, security, committer, hostInfo.store, vmClock, logs, notifications, state,

@@ -23,10 +23,8 @@ package final class AcceptorStore {
     /// It is assigned when the directory is formatted.
     package let acceptor: AcceptorID
 
-    private let database: SQLiteConnection
-    private let watermarkFile: CommitWatermarkFile
-    private let begin: SQLiteStatement
-    private let commit: SQLiteStatement
+    private let file: DurableDatabase
+    private var database: SQLiteConnection { self.file.connection }
     private let saveRegister: SQLiteStatement
     private let deleteRegister: SQLiteStatement
     private let deleteAllRegisters: SQLiteStatement
@@ -41,18 +39,12 @@ package final class AcceptorStore {
     /// Each commit stores it in the same transaction (D4): in the rows that it writes to
     /// `registers`, or else in `facts`. The highest number in these two tables counts.
     package private(set) var commitNumber: UInt64
-    private var failure: FatalStoreError?
     /// Whether the next commit adopts this copied data directory as the original (M4).
     private var isAdopting: Bool
-    /// Whether this object has formatted the store.
-    private let isNew: Bool
     /// Whether rows were deleted, so that the file may have free pages to release.
     private var needsVacuum = false
     /// The number of calls of `shrink` since the free pages were counted.
     private var uncountedCommits = 0
-
-    /// The size of the write-ahead log that triggers a checkpoint, in pages (4 MB).
-    private static let checkpointPages: CInt = 1000
 
     /// The number of free pages that are kept in the file for future writes (1 MB).
     private static let retainedFreePages: Int64 = 256
@@ -60,9 +52,6 @@ package final class AcceptorStore {
     ///
     /// Steps are small because commits wait while pages are moved and written.
     private static let pagesPerVacuumStep = 64
-
-    /// The minimum size of a valid store, in bytes, which is SQLite's smallest page size.
-    static let minimumStoreBytes = 512
 
     /// Opens the store in a data directory.
     ///
@@ -85,23 +74,14 @@ package final class AcceptorStore {
         freshIdentity: @autoclosure () throws(FatalStoreError) -> AcceptorID
     ) throws(FatalStoreError) {
         let directory = try DataDirectory(path)
-        let hadLog = directory.logSize > 0
-        // SQLite would treat a truncated file as empty and delete the write-ahead log.
-        guard directory.storeSize >= Self.minimumStoreBytes || (directory.storeSize == 0 && !hadLog)
-        else {
-            throw .corrupt(path: directory.storePath, detail: "the file is missing or truncated")
-        }
-        let database = try SQLiteConnection(in: directory)
-        self.watermarkFile = try CommitWatermarkFile(in: directory)
-        self.isNew = try !Self.isFormatted(database)
-        if self.isNew {
-            // This setting takes effect only on an empty database.
-            try database.run("PRAGMA auto_vacuum = INCREMENTAL")
-            try database.configure()
-            try Self.format(database, in: directory, host: host, acceptor: try freshIdentity())
-        } else {
-            guard hadLog || adopting else { throw .logMissing(directory: path) }
-            try database.configure()
+        let file = try DurableDatabase(path: directory.storePath, Self.format, keeping: directory)
+        let database = file.connection
+        guard !file.isLogMissing || adopting else { throw .logMissing(directory: path) }
+        if file.isNew {
+            let acceptor = try freshIdentity()
+            try file.create { () throws(FatalStoreError) in
+                try Self.createTables(in: database, host: host, acceptor: acceptor)
+            }
         }
         let metadata = try MetadataTable(reading: database)
         guard metadata.host == host.text else {
@@ -115,9 +95,7 @@ package final class AcceptorStore {
         self.acceptor = metadata.acceptor
         self.ceiling = metadata.ceiling
         self.commitNumber = try metadata.latestCommitNumber(in: database)
-        self.database = database
-        self.begin = try database.prepare("BEGIN IMMEDIATE")
-        self.commit = try database.prepare("COMMIT")
+        self.file = file
         self.saveMetadata = try database.prepare(MetadataTable.upsertSQL)
         self.savePeer = try database.prepare(PeerWatermarkTable.upsertSQL)
         self.saveRegister = try database.prepare(RegisterTable.replaceSQL)
@@ -138,9 +116,10 @@ package final class AcceptorStore {
     ///
     /// - Throws: `.systemCallFailed` if the log cannot be opened or synced.
     package func preallocateLog() throws(FatalStoreError) {
-        guard self.isNew else { return }
-        try self.withStickyFailure { () throws(FatalStoreError) in
-            try self.database.preallocateLog(pages: Self.checkpointPages)
+        guard self.file.isNew else { return }
+        // If the sync fails, the next start must know that a write was in progress.
+        try self.file.transaction { () throws(FatalStoreError) in
+            try self.database.preallocateLog(pages: DurableDatabase.checkpointPages)
         }
     }
 
@@ -149,11 +128,8 @@ package final class AcceptorStore {
     /// - Throws: `.corrupt` if a check fails, or another `FatalStoreError` if the file cannot be
     ///   read.
     package func load() throws(FatalStoreError) -> DurableAcceptorState {
-        try self.withStickyFailure { () throws(FatalStoreError) in
-            let checkResult = try self.database.queryText("PRAGMA quick_check(1)")
-            guard checkResult == "ok" else {
-                throw .corrupt(path: self.database.path, detail: checkResult)
-            }
+        try self.file.withStickyFailure { () throws(FatalStoreError) in
+            try self.file.verify()
             let metadata = try MetadataTable(reading: self.database)
             var state = DurableAcceptorState(
                 acceptor: metadata.acceptor, configuration: metadata.configuration,
@@ -169,10 +145,11 @@ package final class AcceptorStore {
             state.nonVotingWrites = metadata.nonVotingWrites
             state.vmGeneration = metadata.vmGeneration
             state.isCloned = metadata.isCopy
-            if let watermark = self.watermarkFile.read(), watermark > self.commitNumber {
+            if self.file.hasLostCommits || self.file.watermarkNumber > self.commitNumber {
+                // After an interrupted checkpoint, one page can have the newest number while others are old.
                 state.lostWrites = LostWriteEvidence(
-                    expectedCommitNumber: watermark, storedCommitNumber: self.commitNumber,
-                    evidenceFile: self.watermarkFile.path)
+                    expectedCommitNumber: max(self.file.watermarkNumber, self.commitNumber + 1),
+                    storedCommitNumber: self.commitNumber, evidenceFile: self.file.watermarkPath)
             }
             return state
         }
@@ -190,14 +167,12 @@ package final class AcceptorStore {
     package func commit(
         _ writes: [DurableAcceptorWrite], commitNumber: UInt64
     ) throws(FatalStoreError) {
-        try self.withStickyFailure { () throws(FatalStoreError) in
-            guard !writes.isEmpty else { return }
-            try self.checkpointIfDue()
-            var ceiling = self.ceiling
-            let commitNumber = max(commitNumber, self.commitNumber)
+        guard !writes.isEmpty else { return try self.file.withStickyFailure {} }
+        var ceiling = self.ceiling
+        let commitNumber = max(commitNumber, self.commitNumber)
+        try self.file.transaction(number: commitNumber) { () throws(FatalStoreError) in
             // Whether a row in `registers` is certain to have the new commit number.
             var isNumberStored = false
-            try self.begin.run()
             if self.isAdopting { try self.adoptCopy() }
             for write in writes {
                 switch write {
@@ -245,13 +220,10 @@ package final class AcceptorStore {
                 try MetadataTable.save(
                     .operation, commitNumber.bigEndianBytes, with: self.saveMetadata)
             }
-            try self.commit.run()
-            self.isAdopting = false
-            self.ceiling = ceiling
-            self.commitNumber = commitNumber
-            // Write the watermark last, because it must never be ahead of the durable state.
-            try self.watermarkFile.write(commitNumber)
         }
+        self.isAdopting = false
+        self.ceiling = ceiling
+        self.commitNumber = commitNumber
     }
 
     private func adoptCopy() throws(FatalStoreError) {
@@ -268,11 +240,7 @@ package final class AcceptorStore {
     ///
     /// A checkpoint takes a few milliseconds, so calling this between commits keeps it off the
     /// commit path. Otherwise the next commit runs it.
-    package func checkpointIfDue() throws(FatalStoreError) {
-        try self.withStickyFailure { () throws(FatalStoreError) in
-            try self.database.checkpoint(atPages: Self.checkpointPages)
-        }
-    }
+    package func checkpointIfDue() throws(FatalStoreError) { try self.file.checkpoint() }
 
     /// Releases a batch of free database pages to the file system.
     ///
@@ -282,34 +250,17 @@ package final class AcceptorStore {
         self.uncountedCommits += 1
         guard self.needsVacuum || self.uncountedCommits >= 16 else { return false }
         self.uncountedCommits = 0
-        try self.withStickyFailure { () throws(FatalStoreError) in
+        try self.file.withStickyFailure { () throws(FatalStoreError) in
             let count = try self.countFreePages.step() ? self.countFreePages.integer(0) : 0
             self.countFreePages.reset()
             guard count > Self.retainedFreePages else {
                 guard exchange(&self.needsVacuum, with: false) else { return }
                 // The file shrinks only at a checkpoint.
-                return try self.database.checkpoint(atPages: 1)
+                return try self.file.checkpoint(atPages: 1)
             }
             self.needsVacuum = true
-            try self.begin.run()
-            try self.vacuum.run()
-            try self.commit.run()
+            try self.file.transaction(self.vacuum.run)
         }
         return self.needsVacuum
-    }
-
-    /// Runs `body` and permanently records its failure, if any.
-    ///
-    /// After a failure, rethrows it without running `body`.
-    private func withStickyFailure<Result>(
-        _ body: () throws(FatalStoreError) -> Result
-    ) throws(FatalStoreError) -> Result {
-        if let failure = self.failure { throw failure }
-        do {
-            return try body()
-        } catch {
-            self.failure = error
-            throw error
-        }
     }
 }

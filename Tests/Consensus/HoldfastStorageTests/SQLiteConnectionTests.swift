@@ -18,8 +18,9 @@ extension StorageTests {
             ])
         func durabilitySettings(name: String, value: String) throws {
             _ = try self.fixture.load()
-            let database = try SQLiteConnection(in: DataDirectory(self.fixture.dataDirectory))
-            try database.configure()
+            let database = try DurableDatabase(
+                path: self.fixture.databasePath, AcceptorStore.format, keeping: nil
+            ).connection
             #expect(try database.queryText("PRAGMA \(name)") == value)
             #expect(!FileManager.default.fileExists(atPath: self.fixture.databasePath + "-shm"))
         }

@@ -1,5 +1,6 @@
 package import HoldfastCore
 package import HoldfastSequences
+import HoldfastStorage
 package import NIOCore
 import Synchronization
 
@@ -23,6 +24,8 @@ package enum IDSequenceLoopCommand: Sendable {
 package final class IDSequenceAllocatorClient: Sendable {
     private let commands: Mailbox<IDSequenceLoopCommand>
     private let listeners = Mutex<[@Sendable (IDSequenceName) -> Void]>([])
+    /// The reason why the sequence database cannot be used, if there is one.
+    let storageFailure = Mutex<FatalStoreError?>(nil)
 
     package init(commands: Mailbox<IDSequenceLoopCommand>) { self.commands = commands }
 

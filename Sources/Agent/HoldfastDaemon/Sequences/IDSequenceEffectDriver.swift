@@ -54,9 +54,9 @@ package final class IDSequenceEffectDriver {
                 self?.handle($0)
             }
         } catch let failure as FatalStoreError {
-            self.fail(why: failure.why)
+            self.fail(failure)
         } catch {
-            self.fail(why: "\(error)")
+            self.fail(.corrupt(path: path, detail: "\(error)"))
         }
     }
 
@@ -101,22 +101,21 @@ package final class IDSequenceEffectDriver {
             }
             self.isDiskFull = true
             self.step(.writeFailed(through: number))
-        case .failed(let failure): self.fail(why: failure.why)
+        case .failed(let failure): self.fail(failure)
         }
     }
 
     /// Disables sequences until the agent restarts.
     ///
     /// The rest of the agent does not depend on them.
-    private func fail(why: String) {
+    private func fail(_ failure: FatalStoreError) {
+        let why = failure.why
+        self.client.storageFailure.withLock { $0 = failure }
         self.logger.error(
             "cannot use the sequence database on this host",
             metadata: [
                 "file": "\(self.path)", "cause": "\(why)",
-                "hint": """
-                check the disk and restart holdfastd; if the file is damaged, move it away \
-                together with \(self.path)-wal, after which numbers may be issued twice
-                """,
+                "hint": "run 'holdfast status'",
             ])
         self.unavailableError = .storageFailed(why: why)
         self.node = nil

@@ -24,7 +24,7 @@ extension IDSequenceRequestError {
 
     fileprivate var next: String {
         switch self {
-        case .storageFailed: "check the holdfastd log on this host"
+        case .storageFailed: "run 'holdfast status' on this host"
         case .failure(.unknownSequence): "run 'holdfast seq list' to list the sequences"
         case .failure(.unknownNumber): "run the command on the host that received the number"
         case .failure(.badCount): "split the request into several calls"

@@ -107,6 +107,21 @@ struct DataDirectoryAdvice: Sendable {
         ]
     }
 
+    /// Returns the hint for a sequence database that cannot be used.
+    func hintForSequences(_ failure: FatalStoreError, hasOtherHosts: Bool) -> String {
+        let restart = "restart the agent (with systemd: 'systemctl restart holdfast-agent')"
+        switch failure {
+        case .corrupt, .notAStore:
+            let move = "move \(self.directory)/sequences.* to another directory, and \(restart)"
+            return hasOtherHosts
+                ? "while all other hosts are up, \(move). It copies the sequences from them. Numbers "
+                    + "that this host issued while it was isolated can be issued again."
+                : "switch your applications to new sequences, because those without --agreed will "
+                    + "start at 1 again. Then \(move)."
+        default: return "check the disk, its free space and the kernel log, then \(restart)."
+        }
+    }
+
     private func hintsForRename(from recorded: String) -> [String] {
         let restore = "set 'name: \(recorded)' in \(self.file)"
         guard self.configuration.hasDefaultName else {

@@ -24,7 +24,8 @@ package struct HostInfo: Sendable {
     var store: StoreDriver?
     var crashHistory: CrashHistory?
     /// The steps that discard the data directory and add this host to its cluster again.
-    var replacementSteps: [String] = []
+    var advice: DataDirectoryAdvice?
+    var sequences: IDSequenceAllocatorClient?
     /// This host's key and its TLS settings for peer connections, or `nil` if they are not set up.
     package var security: PeerTLSContext?
 

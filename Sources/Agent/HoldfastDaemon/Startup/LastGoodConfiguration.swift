@@ -53,7 +53,10 @@ struct LastGoodConfiguration: Sendable {
     /// grant access that has since been revoked.
     func save(_ contents: Contents, check: (stat) throws -> Void = { _ in }) throws(Errno) {
         guard self.peek(check: check) != contents else { return }
+        let directory = ConfigurationFile.directory(of: self.path)
+        // The next start trusts a copy that it can read, so the old one must be gone from the disk.
         unlink(self.path)
+        try FileDescriptor.withFile(directory) { try $0.sync() }
         let draft = "\(self.path).\(getpid())"
         unlink(draft)
         defer { unlink(draft) }
@@ -63,6 +66,6 @@ struct LastGoodConfiguration: Sendable {
             try $0.sync()
         }
         try Errno.check(rename(draft, self.path))
-        try FileDescriptor.withFile(ConfigurationFile.directory(of: self.path)) { try $0.sync() }
+        try FileDescriptor.withFile(directory) { try $0.sync() }
     }
 }

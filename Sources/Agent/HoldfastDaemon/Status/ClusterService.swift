@@ -132,7 +132,8 @@ final class ClusterService {
         var diagnosis = self.node.diagnosis
         diagnosis.crashes = self.hostInfo.crashHistory?.recentReasons(at: WallClock.read()) ?? []
         diagnosis.wrongClock = self.node.cache.health.wrongClock
-        diagnosis.replacementSteps = self.hostInfo.replacementSteps
+        diagnosis.advice = self.hostInfo.advice
+        diagnosis.sequenceFailure = self.hostInfo.sequences?.storageFailure.withLock { $0 }
         return diagnosis
     }
 

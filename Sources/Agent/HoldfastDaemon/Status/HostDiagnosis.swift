@@ -5,6 +5,7 @@ import HoldfastLinux
 package import HoldfastNode
 import HoldfastPaxos
 import HoldfastRecords
+import HoldfastStorage
 
 /// Derives the problems and warnings of `holdfast status` from the state of one host.
 package struct HostDiagnosis {
@@ -71,8 +72,8 @@ package struct HostDiagnosis {
     package var repeatedlyLostJobs: [Key] = []
     /// The members that reject this host's key (M17).
     package var hostsRefusingKey: [HostName] = []
-    /// The steps that discard this host's data directory and add the host again.
-    package var replacementSteps: [String] = []
+    var advice: DataDirectoryAdvice?
+    var sequenceFailure: FatalStoreError?
     /// Jobs and locks whose processes on this host were killed but have not exited (G11).
     package var stuckKeys: [Key] = []
     var rejectedConfiguration: RejectedConfiguration?
@@ -159,6 +160,7 @@ package struct HostDiagnosis {
         case .storeUnavailable: EngineAdvice(self.status)?.unavailableStore
         case .noQuorum: self.lostQuorum
         case .voterRolledBack: self.rolledBackVoter
+        case .sequencesDamaged: self.damagedSequences
         case .agentCrashing: self.crashLoop
         case .configInvalid: self.invalidConfiguration
         case .jobStuck: self.stuckJob
@@ -249,7 +251,7 @@ package struct HostDiagnosis {
             "this host's key is rejected by \(Self.list(self.hostsRefusingKey)): the "
                 + "key file was lost, or is older than the last 'holdfast rekey'",
             "if you have the newest key file, put it into \(self.dataDirectory) and restart the "
-                + "agent. Otherwise, " + self.replacementSteps.joined(separator: "; ") + "."
+                + "agent. Otherwise, " + (self.advice?.rejoinSteps(self.host.text) ?? []).joined(separator: "; ") + "."
         )
     }
 
@@ -384,6 +386,14 @@ package struct HostDiagnosis {
                 + "may time out",
             "reduce the load on the disk of \(self.dataDirectory), or use a faster disk. The next "
                 + "fast write clears this problem."
+        )
+    }
+
+    private var damagedSequences: Description? {
+        guard let failure = self.sequenceFailure, let advice = self.advice else { return nil }
+        return (
+            "this host cannot use its sequence database: \(failure.why)",
+            advice.hintForSequences(failure, hasOtherHosts: !self.status.peers.isEmpty)
         )
     }
 

@@ -28,6 +28,8 @@ public struct ClusterProblemDocument: Codable, Hashable, Sendable {
         case noQuorum = "no-quorum"
         /// A voter's data directory has lost writes.
         case voterRolledBack = "voter-rolled-back"
+        /// This host's sequence database is damaged, or a write to it has failed.
+        case sequencesDamaged = "sequences-damaged"
         /// The agent keeps exiting unexpectedly.
         case agentCrashing = "agent-crashing"
         /// The host configuration cannot be used, so the agent runs with its last good copy.

@@ -10,13 +10,6 @@ final class DataDirectory {
 
     var storePath: String { self.path + "/store.db" }
 
-    /// The size of the main database file in bytes, or 0 if it does not exist.
-    var storeSize: Int { Self.size(of: self.storePath) }
-    /// The size of the write-ahead log in bytes.
-    ///
-    /// It is never 0 once the store is formatted.
-    var logSize: Int { Self.size(of: self.storePath + "-wal") }
-
     /// Opens and locks a data directory.
     ///
     /// A missing directory is created with mode 0700 if its parent exists.
@@ -80,6 +73,11 @@ final class DataDirectory {
         let directory = try Self.open(path)
         defer { try? directory.close() }
         try FatalStoreError.attempt(.syncDirectory, path) { try directory.sync() }
+    }
+
+    /// Syncs the directory that contains a file.
+    static func sync(parentOf path: String) throws(FatalStoreError) {
+        try Self.sync(path.lastIndex(of: "/").map { String(path[...$0]) } ?? ".")
     }
 
     /// Replaces a file in the directory at `path` atomically and durably.

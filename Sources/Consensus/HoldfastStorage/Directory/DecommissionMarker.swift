@@ -13,7 +13,7 @@ package enum DecommissionMarker {
     /// The host key is first. If it outlived the store, a new store would take over the identity of
     /// the old one.
     private static let files =
-        ["key.draft", "key", "sequences.db", "sequences.db-wal", "sequences.db-shm"]
+        ["key.draft", "key", "key.pending", "sequences.mark", "sequences.db", "sequences.db-wal", "sequences.db-shm"]
         + HintFile.allCases.map(\.rawValue)
         + ["store.db", "store.db-shm", "store.mark", "store.db-wal"]
 

@@ -1,3 +1,4 @@
+internal import Glibc
 internal import HoldfastSystem
 internal import SystemPackage
 
@@ -16,15 +17,19 @@ package enum HostPrivateKeyFile {
     /// - Throws: `.systemCallFailed` if the file cannot be read.
     package static func read(in directory: String) throws(FatalStoreError) -> String? {
         let path = "\(directory)/\(Self.fileName)"
+        let bytes: [UInt8]
         do {
-            let bytes = try FileDescriptor.withFile(path) { try $0.read(upTo: Self.byteLimit) }
-            return String(decoding: bytes, as: UTF8.self)
+            bytes = try FileDescriptor.withFile(path) { try $0.read(upTo: Self.byteLimit) }
         } catch {
             guard error == .noSuchFileOrDirectory else {
                 throw FatalStoreError(.readKey, path, error)
             }
             return nil
         }
+        let text = String(decoding: bytes, as: UTF8.self)
+        // D2: the last write did not finish, so a power failure could still bring the old key back.
+        if access(path + ".pending", F_OK) == 0 { try Self.write(text, in: directory) }
+        return text
     }
 
     /// Replaces the host key atomically.
@@ -33,6 +38,11 @@ package enum HostPrivateKeyFile {
     ///
     /// - Throws: `.systemCallFailed` if the file cannot be written, synced or renamed.
     package static func write(_ text: String, in directory: String) throws(FatalStoreError) {
+        let pending = "\(directory)/\(Self.fileName).pending"
+        try FatalStoreError.attempt(.writeKey, pending) {
+            try FileDescriptor.openFile(pending, .writeOnly, .create).close()
+        }
         try DataDirectory.replace(Self.fileName, in: directory, with: text, as: .writeKey)
+        unlink(pending)
     }
 }

@@ -13,21 +13,19 @@ package struct StoreSummary: Sendable {
     ///
     /// Returns `nil` if the store is missing, locked or unreadable.
     package init?(directory path: String) {
-        guard DataDirectory.size(of: path + "/store.db") >= AcceptorStore.minimumStoreBytes,
+        guard DataDirectory.size(of: path + "/store.db") >= DurableDatabase.minimumFileBytes,
             !DecommissionMarker.isMarked(path), let directory = try? DataDirectory(path)
         else { return nil }
-        let hasLog = directory.logSize > 0
         do throws(FatalStoreError) {
-            let database = try SQLiteConnection(in: directory)
-            guard try AcceptorStore.isFormatted(database) else { return nil }
-            // Without this, SQLite would delete the log when the database is closed.
-            if hasLog { try database.configure() }
+            let file = try DurableDatabase(
+                path: directory.storePath, AcceptorStore.format, keeping: directory)
+            guard !file.isNew else { return nil }
+            let (database, watermark) = (file.connection, file.watermarkNumber)
             let metadata = try MetadataTable(reading: database)
-            let watermark = try CommitWatermarkFile(in: directory).read() ?? 0
             self.host = metadata.host
             self.members = metadata.configuration == nil ? nil : metadata.members
             self.isUnused =
-                metadata.configuration == nil && hasLog
+                metadata.configuration == nil && !file.isLogMissing && !file.hasLostCommits
                 && (try? metadata.latestCommitNumber(in: database)).map { watermark <= $0 } == true
         } catch {
             return nil

@@ -24,9 +24,11 @@ final class SQLiteConnection {
     /// and must not wait for a thread that writes to another database.
     private static let disableMemoryStatistics: Void = holdfast_sqlite_disable_memory_statistics()
 
-    convenience init(in directory: DataDirectory) throws(FatalStoreError) {
-        try self.init(at: directory.storePath, keeping: directory)
-    }
+    /// The number of pages in the write-ahead log, or 0 if nothing was committed since the last
+    /// checkpoint or since the connection was opened.
+    var logPageCount: CInt { self.logPages.pointee }
+    private(set) var hasSyncFailed = false
+    private var log: FileDescriptor?
 
     init(at path: String, keeping directory: DataDirectory?) throws(FatalStoreError) {
         self.path = path
@@ -48,6 +50,8 @@ final class SQLiteConnection {
         guard sqlite3_db_readonly(handle, "main") == 0 else {
             throw .systemCallFailed(.writeStore, path: self.path, errorNumber: EACCES)
         }
+        let result = holdfast_sqlite_leave_log_on_close(handle)
+        guard result == SQLITE_OK else { throw self.failure(result) }
         // Apply these settings first, so that SQLite never creates a shared-memory file for the
         // log.
         try self.setPragma("locking_mode", "EXCLUSIVE", expecting: "exclusive")
@@ -57,6 +61,7 @@ final class SQLiteConnection {
     deinit {
         sqlite3_close_v2(self.handle)
         self.logPages.deallocate()
+        try? self.log?.close()
     }
 
     func prepare(_ sql: String) throws(FatalStoreError) -> SQLiteStatement {
@@ -85,14 +90,35 @@ final class SQLiteConnection {
         return statement.integer(0)
     }
 
-    /// Copies the write-ahead log into the database if the log has at least `pages` pages.
+    /// Resets all statements, and ends the transaction if SQLite has not done so.
+    func rollBack() {
+        var statement = sqlite3_next_stmt(self.handle, nil)
+        while statement != nil {
+            sqlite3_reset(statement)
+            statement = sqlite3_next_stmt(self.handle, statement)
+        }
+        try? self.run("ROLLBACK")
+    }
+
+    /// Reads the salt in the header of the write-ahead log.
+    func logSalt() throws(FatalStoreError) -> UInt64 {
+        try FatalStoreError.attempt(.openStore, self.path + "-wal") {
+            let log = try self.log ?? .openFile(self.path + "-wal", .readOnly)
+            self.log = log
+            guard let salt = UInt64(bigEndianBytes: try log.read(upTo: 8, at: 16)) else {
+                throw Errno.ioError
+            }
+            return salt
+        }
+    }
+
+    /// Copies the write-ahead log into the database.
     ///
     /// SQLite then reuses the log from its start.
     ///
     /// SQLite's automatic checkpoint is disabled because it ignores errors. After a failed fsync,
     /// the next fsync would appear to succeed (D2).
-    func checkpoint(atPages pages: CInt) throws(FatalStoreError) {
-        guard self.logPages.pointee >= pages else { return }
+    func checkpoint() throws(FatalStoreError) {
         var (total, copied): (CInt, CInt) = (0, 0)
         let code = sqlite3_wal_checkpoint_v2(
             self.handle, "main", SQLITE_CHECKPOINT_PASSIVE, &total, &copied)
@@ -134,7 +160,9 @@ final class SQLiteConnection {
     }
 
     func failure(_ code: CInt) -> FatalStoreError {
-        Self.failure(code, on: self.handle, path: self.path)
+        // SQLITE_IOERR_FSYNC.
+        if code == SQLITE_IOERR | 4 << 8 { self.hasSyncFailed = true }
+        return Self.failure(code, on: self.handle, path: self.path)
     }
 
     /// Enables the settings that make every commit durable.
@@ -154,14 +182,14 @@ final class SQLiteConnection {
         // A transaction still keeps SQLite's default of 500 modified pages until it commits.
         try self.run("PRAGMA cache_size = -256")
         try self.run("PRAGMA cache_spill = 500")
-        let code = holdfast_sqlite_leave_log_on_close(self.handle)
-        guard code == SQLITE_OK else { throw self.failure(code) }
         sqlite3_wal_hook(
             self.handle,
             { context, _, _, pages in
                 context?.assumingMemoryBound(to: CInt.self).pointee = pages
                 return SQLITE_OK
             }, self.logPages)
+        // Later, the process may have no descriptor to spare.
+        self.log = try? .openFile(self.path + "-wal", .readOnly)
     }
 
     /// Sets a pragma and verifies that SQLite reports the expected value.

@@ -194,6 +194,11 @@ extension EndToEndTests {
                     ["seq", "next", "orders"], socket: host.socket, cluster.scratch)
                 #expect(run.status == 69)
                 #expect(run.output.contains("log with the latest writes is missing"))
+                for command in ["status", "doctor"] {
+                    try cluster.expectCommand(
+                        "holdfast \(command) --json", at: host, status: 1,
+                        prints: "sequence database")
+                }
                 #expect(
                     try cluster.hosts[0].api.send(EndpointRequest(.nextNumbers, Self.name.text))
                         .numbers == [11])
