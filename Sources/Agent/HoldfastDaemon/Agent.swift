@@ -41,6 +41,10 @@ package final class Agent: Sendable {
     private let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     private let apiGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     private let logGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+    private let pipeGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+    // Each directory has its own loop, so that a hung one does not hide or delay the others (D6).
+    private let dataGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+    private let socketGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     private let sequenceGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     private let portGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     /// The listeners for job ports, confined to the port loop.
@@ -135,7 +139,7 @@ package final class Agent: Sendable {
         let commands = Mailbox<NodeCommand>(to: loop)
         let notifications = Mailbox<NodeNotification>(to: apiLoop)
         let logs = LogCollector(
-            directory: self.configuration.logsDirectory, loop: self.logGroup.next(),
+            directory: self.configuration.logsDirectory, loop: self.logGroup.next(), pipeLoop: self.pipeGroup.next(),
             journal: JournalForwarder(host: self.configuration.name, logger: self.logger),
             logger: self.logger)
         // The threads that lease renewal depends on outrank jobs: this loop, the committer and the
@@ -178,7 +182,7 @@ package final class Agent: Sendable {
         let client = try apiLoop.flatSubmit {
             let node = APILoopNodeClient(
                 host: self.configuration.name, health: health, commands: commands, logs: logs,
-                logger: self.logger, loop: apiLoop)
+                dataLoop: self.dataGroup.next(), logger: self.logger, loop: apiLoop)
             node.lockClients = self.lockClients
             node.rejectedConfiguration = self.source.rejection.map {
                 .init(
@@ -192,13 +196,17 @@ package final class Agent: Sendable {
                 sequences: sequences, portListeners: self.portListeners, logger: self.logger)
             notifications.open { api.node.receive($0) }
             api.space.start(directory: self.configuration.dataDirectory, store: hostInfo.store)
+            DirectoryMonitor(
+                node, data: DirectoryProbe(self.configuration.dataDirectory, hasStore: true),
+                sockets: ConfigurationFile.directory(of: self.configuration.socket), socketLoop: self.socketGroup.next()
+            ).run()
             DeletedJobLogCleaner(APIServiceContext(node: node, hostInfo: hostInfo)).run()
             if let store = hostInfo.store { StoreMonitor(store, node).run() }
             if let peerWarning { self.waitForPeerAddress(warning: peerWarning, on: node) }
             let client = NIOLoopBound(node, eventLoop: apiLoop)
             if self.source.hasNewGuardSocket {
                 node.onFirstGuard = {
-                    logs.loop.execute { self.saveConfiguration(warning: client) }
+                    self.dataGroup.next().execute { self.saveConfiguration(warning: client) }
                 }
             }
             return api.listen(with: self.listeners).map { client }

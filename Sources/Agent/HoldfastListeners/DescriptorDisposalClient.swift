@@ -28,7 +28,7 @@ package final class DescriptorDisposalClient: Sendable {
 
     private struct Pipe {
         let loop: any EventLoop
-        let deliver: @Sendable (ByteBuffer?) -> Void
+        let deliver: @Sendable (ByteBuffer?, _ resume: @escaping @Sendable () -> Void) -> Void
     }
 
     private struct WeakReference {
@@ -79,9 +79,10 @@ package final class DescriptorDisposalClient: Sendable {
     /// Takes ownership of a non-blocking pipe and reads it until end of file.
     ///
     /// `deliver` is called on `loop` with each chunk, and with `nil` at the end. The next chunk is
-    /// read after it has returned.
+    /// read once `resume` is called, on any thread.
     package func read(
-        pipe: CInt, on loop: any EventLoop, deliver: @escaping @Sendable (ByteBuffer?) -> Void
+        pipe: CInt, on loop: any EventLoop,
+        deliver: @escaping @Sendable (ByteBuffer?, _ resume: @escaping @Sendable () -> Void) -> Void
     ) {
         let slot = self.keep(pipe, as: HOLDFAST_KEEPER_PIPE)
         Glibc.close(pipe)
@@ -119,10 +120,11 @@ package final class DescriptorDisposalClient: Sendable {
             pipe.loop.execute {
                 guard reply.kind == HOLDFAST_KEEPER_DATA.rawValue else {
                     self.release(reply.slot)
-                    return pipe.deliver(nil)
+                    return pipe.deliver(nil) {}
                 }
-                if chunk.readableBytes > 0 { pipe.deliver(chunk) }
-                self.requestChunk(of: reply.slot)
+                let slot = reply.slot
+                guard chunk.readableBytes > 0 else { return self.requestChunk(of: slot) }
+                pipe.deliver(chunk) { self.requestChunk(of: slot) }
             }
         }
     }

@@ -87,6 +87,8 @@ package struct Node: Sendable {
         case drainExpiry
         /// Continues to move services off this drained host.
         case drainStep
+        /// The next step of a host whose disk does not respond (D6).
+        case diskCheck
         case rebalance
         /// Ends a turn when the next call to the external store is due.
         case externalStore
@@ -267,6 +269,10 @@ package struct Node: Sendable {
         case .timerFired: break
         case .diskStalled(let isStalled):
             self.session.diskStallStart = isStalled ? self.now.clocks : nil
+            self.checkDisks()
+        case .directoryStalled(let isStalled):
+            self.session.directoryStallStart = isStalled ? self.now.clocks : nil
+            self.checkDisks()
         case .addressChanged(let address): self.advertise(address)
         case .labelsChanged(let labels): self.publish(labels)
         case .guardReported(let report): self.receive(report)
@@ -390,6 +396,7 @@ package struct Node: Sendable {
         case .backup(let id): self.backups.handleTimer(id, self.configuration, &self.outbox)
         case .snapshot(let number): self.snapshots.remove(number, &self.outbox)
         case .drainExpiry: self.updateDrains()
+        case .diskCheck: self.checkDisks()
         case .drainStep: self.continueDrain()
         case .rebalance: self.continueRebalance()
         case .externalStore: break

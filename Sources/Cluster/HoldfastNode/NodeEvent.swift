@@ -24,6 +24,8 @@ package enum NodeEvent: Equatable, Sendable {
     ///
     /// The host sends no heartbeats while they are stalled (S11).
     case diskStalled(Bool)
+    /// Another directory than the data directory has not responded for two seconds, or responds again (D6).
+    case directoryStalled(Bool)
     /// This host's advertised address has changed.
     case addressChanged(String)
     /// This host's labels have changed.

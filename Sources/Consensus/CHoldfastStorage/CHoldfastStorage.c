@@ -48,6 +48,11 @@ int holdfast_rewrite(int fd, int64_t start, int64_t end) {
     return error == 0 && fsync(fd) < 0 ? -errno : -error;
 }
 
+int holdfast_read_uncached(int fd) {
+    _Alignas(4096) char block[4096];
+    return fcntl(fd, F_SETFL, O_DIRECT | O_NOATIME) < 0 || pread(fd, block, sizeof block, 0) < 0 ? -errno : 0;
+}
+
 static void add_to_checksum(uint32_t sum[2], const uint32_t *words, size_t count, int is_big_endian) {
     for (size_t i = 0; i < count; i += 2) {
         sum[0] += (is_big_endian ? be32toh(words[i]) : le32toh(words[i])) + sum[1];

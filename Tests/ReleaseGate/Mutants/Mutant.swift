@@ -456,6 +456,10 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case s11GuardIsResponsive
     /// An agent sends heartbeats while its disk does not commit.
     case s11DiskCommits
+    /// A host whose disk hangs gives up its lease, although no other host can take its work.
+    case d6StrandedWorkStays
+    /// A host whose log directory hangs keeps the services that other hosts can run.
+    case d6ServicesLeave
 
     /// A voter acknowledges a heartbeat from another process with the same host name and epoch.
     case s12SessionNonceMatches

@@ -99,6 +99,27 @@ extension MutationTest {
                 scenario.simulation.stopGuard(idle, for: .seconds(40))
                 scenario.requireSessionClose(of: idle)
             },
+            Self.scenario(.d6StrandedWorkStays, "all disks stall for 30 s") { scenario in
+                let (holder, session) = (
+                    scenario.holder, scenario.simulation.chosenSession(of: scenario.holder)
+                )
+                for host in 0..<3 {
+                    scenario.simulation.stallDisk(host, for: .seconds(host == holder ? 45 : 30))
+                }
+                scenario.simulation.run(for: .seconds(32))
+                scenario.require("the holder has its session") {
+                    $0.chosenSession(of: holder)?.isOpen == true
+                        && $0.chosenSession(of: holder)?.epoch == session?.epoch
+                }
+                scenario.simulation.run(for: .seconds(15))
+            },
+            Self.scenario(.d6ServicesLeave, "a log directory stalls for 20 s") { scenario in
+                let (holder, key) = (scenario.holder, scenario.key)
+                scenario.simulation.stallDirectory(holder, for: .seconds(20))
+                scenario.require("the job moves", within: .seconds(19)) {
+                    $0.holder(of: key) ?? holder != holder
+                }
+            },
             Self.scenario(.s11DiskCommits, "a disk stalls for 40 s") { scenario in
                 let idle = scenario.others[0]
                 scenario.simulation.stallDisk(idle, for: .seconds(40))

@@ -157,7 +157,7 @@ final class AdvertisedAddressManager {
         guard !self.isSaving, self.book != self.savedBook else { return }
         self.isSaving = true
         let (book, directory) = (self.book, self.plan.dataDirectory)
-        self.node.logs.loop.submit { try HintFile.addresses.write(book.text, in: directory) }
+        self.node.dataLoop.submit { try HintFile.addresses.write(book.text, in: directory) }
             .hop(to: self.node.loop).assumeIsolated().whenComplete { result in
                 self.isSaving = false
                 self.savedBook = (try? result.get()) == nil ? nil : book

@@ -25,6 +25,11 @@ package final class APILoopNodeClient {
     private(set) var cache: ClusterCache
     private(set) var loopLag = LeaseLoopStallMonitor.Statistics()
     private(set) var guardPrivileges: String?
+    /// The loop for work that may block on the data directory.
+    let dataLoop: any EventLoop
+    /// A directory other than the data directory that does not respond (D6).
+    var stalledDirectory: String?
+    var lostOutputWarning: String?
     /// The PID of the guard that connected last, whose mounts and cgroup the jobs inherit.
     private(set) var guardProcessID: Int32?
     /// The warnings that components other than the node add to `holdfast status`, by subject.
@@ -107,14 +112,17 @@ package final class APILoopNodeClient {
     ///   - loop: The API loop.
     package init(
         host: HostName, health: NodeHealth, commands: Mailbox<NodeCommand>, logs: LogCollector,
-        logger: Logger, loop: any EventLoop
+        dataLoop: (any EventLoop)? = nil, logger: Logger, loop: any EventLoop
     ) {
         precondition(commands.loop !== loop, "user requests must not run on the lease loop")
         self.host = host
         self.cache = ClusterCache(host: host, health: health)
         self.commands = commands
         self.logs = logs
-        self.events = EventLog(directory: logs.directory, archiveLoop: logs.loop, loop: loop)
+        self.dataLoop = dataLoop ?? logs.loop
+        self.events = EventLog(
+            directory: logs.directory, statistics: logs.statistics, archiveLoop: logs.loop,
+            loop: loop)
         self.blocking = BlockingWorkPool(loop: loop)
         self.logger = logger
         self.loop = loop
@@ -136,7 +144,7 @@ package final class APILoopNodeClient {
     ///
     /// The node's thread preempts this one as soon as it is woken. Waking it for each request would
     /// cost one frame and one commit per request, however many more requests are waiting.
-    private func submit(_ command: NodeCommand) {
+    func submit(_ command: NodeCommand) {
         self.commands.enqueue(command)
         guard !exchange(&self.isWakeUpScheduled, with: true) else { return }
         self.loop.assumeIsolated().execute {
@@ -270,6 +278,8 @@ package final class APILoopNodeClient {
         diagnosis.hostsRefusingKey = health.hostsRefusingKey.filter(self.cache.hosts.contains)
         diagnosis.stuckKeys = health.stuckKeys
         diagnosis.rejectedConfiguration = self.rejectedConfiguration
+        diagnosis.stalledDirectory = self.stalledDirectory
+        diagnosis.lostOutputWarning = self.lostOutputWarning
         diagnosis.diskSpace = self.diskSpace
         diagnosis.slowCommit = self.slowCommit
         return diagnosis

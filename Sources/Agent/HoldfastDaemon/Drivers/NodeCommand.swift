@@ -48,6 +48,8 @@ package indirect enum NodeCommand: Sendable {
     case releaseSession
     /// Opens a new session after `releaseSession`.
     case reopenSession
+    /// A probe of the data directory is overdue, or has returned (D6).
+    case dataProbeStalled(Bool)
 }
 
 /// A notification that the lease loop sends to the API loop.

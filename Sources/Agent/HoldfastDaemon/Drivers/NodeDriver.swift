@@ -78,6 +78,7 @@ package final class NodeDriver {
     package private(set) var commitCount: UInt64 = 0
     private var slowCommit: (duration: Duration, ended: ClockReading, number: UInt64)?
     private var isDiskStalled = false
+    private var isProbeStalled = false
     private var isStallCheckScheduled = false
     private static let stallTimeout = Duration.seconds(1)
     private var isStopped = false
@@ -285,6 +286,9 @@ package final class NodeDriver {
             for run in runs { self.guardChannel?.send(.stop(run, immediately: false)) }
         case .control(let run, let request, let control):
             self.guardChannel?.send(.control(run, request: request, control))
+        case .dataProbeStalled(let isStalled):
+            guard exchange(&self.isProbeStalled, with: isStalled) != isStalled else { return }
+            if !self.isDiskStalled { self.step(.diskStalled(isStalled)) }
         case .releaseSession: self.releaseSession()
         case .reopenSession: self.guardChannel?.reconnect()
         case .refresh(let id, let detail):
@@ -447,8 +451,8 @@ package final class NodeDriver {
         }
         self.writingSince = number >= self.newestTicket ? nil : Clocks.read()
         // Any commit proves that the disk responds. Under load, a write may always be in flight.
-        if self.isDiskStalled {
-            self.isDiskStalled = false
+        if self.isDiskStalled || self.isProbeStalled {
+            (self.isDiskStalled, self.isProbeStalled) = (false, false)
             self.step(.diskStalled(false))
         }
         self.step(.persisted(through: number))
@@ -471,7 +475,7 @@ package final class NodeDriver {
                 driver.logger.warning(
                     "disk writes are stalled",
                     metadata: ["waited_seconds": "\(waited.inSeconds)"])
-                driver.step(.diskStalled(true))
+                if !driver.isProbeStalled { driver.step(.diskStalled(true)) }
             }
             let limit = Self.stallTimeout
             driver.scheduleStallCheck(after: waited < limit ? limit - waited : limit)

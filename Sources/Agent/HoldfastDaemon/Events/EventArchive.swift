@@ -3,6 +3,7 @@ package import HoldfastAPI
 import HoldfastCore
 package import HoldfastRecords
 package import NIOCore
+import Synchronization
 
 /// A host's on-disk event history, stored in the log directory as the rotated files `NAME`,
 /// `NAME.1` and so on.
@@ -19,18 +20,23 @@ package final class EventArchive: Sendable {
     package let lastIndex: UInt64
     private let files: LogFileSet
     private let policy: LogPolicy
+    private let statistics: LogWriteStatistics?
+    /// The number of batches that wait for the loop, of which a stalled directory keeps 10,000.
+    private let queuedCount = Atomic(0)
     private let loop: any EventLoop
     private let file: NIOLoopBoundBox<RotatingLogWriter>
 
     package init(
         directory: String, name: String = "events", policy: LogPolicy = defaultPolicy,
-        loop: any EventLoop
+        statistics: LogWriteStatistics? = nil, loop: any EventLoop
     ) {
+        self.statistics = statistics
         let files = LogFileSet(directory: directory, name: name)
         let end = [1, 0].flatMap { Self.tail(of: files, $0, RotatingLogWriter.maxOverrunBytes) }
         self.lastIndex = Self.lines(end).lazy.reversed().compactMap(Self.decode).first?.index ?? 0
         (self.files, self.policy, self.loop) = (files, policy, loop)
-        self.file = .makeBoxSendingValue(RotatingLogWriter(files, policy: policy), eventLoop: loop)
+        self.file = .makeBoxSendingValue(
+            RotatingLogWriter(files, policy: policy, statistics: statistics), eventLoop: loop)
         // Terminate a line that a crash truncated, so that it does not corrupt the next line.
         if let last = end.last, last != 0x0A { loop.execute { self.write([0x0A]) } }
     }
@@ -39,10 +45,20 @@ package final class EventArchive: Sendable {
     ///
     /// The closure that creates them runs on the archive's loop.
     package func append(_ events: @escaping @Sendable () -> [EventDocument]) {
-        self.loop.execute {
+        @Sendable func encode() -> [UInt8] {
             var bytes: [UInt8] = []
             for event in events() { Self.encode(event, to: &bytes) }
-            self.write(bytes)
+            return bytes
+        }
+        if self.queuedCount.load(ordering: .relaxed) >= 10_000, let statistics,
+            statistics.isDropping.load(ordering: .relaxed)
+        {
+            return statistics.recordLoss(of: encode().count, cause: LogWriteStatistics.stalledCause)
+        }
+        self.queuedCount.add(1, ordering: .relaxed)
+        self.loop.execute {
+            self.queuedCount.subtract(1, ordering: .relaxed)
+            self.write(encode())
         }
     }
 

@@ -61,14 +61,15 @@ package final class EventLog {
 
     init(
         directory: String, policy: LogPolicy = EventArchive.defaultPolicy,
-        archiveLoop: any EventLoop, loop: any EventLoop
+        statistics: LogWriteStatistics? = nil, archiveLoop: any EventLoop, loop: any EventLoop
     ) {
         self.archives = Dictionary(
             uniqueKeysWithValues: Category.allCases.map {
                 (
                     $0,
                     EventArchive(
-                        directory: directory, name: $0.rawValue, policy: policy, loop: archiveLoop)
+                        directory: directory, name: $0.rawValue, policy: policy,
+                        statistics: statistics, loop: archiveLoop)
                 )
             })
         self.loop = loop

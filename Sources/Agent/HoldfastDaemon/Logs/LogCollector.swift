@@ -11,23 +11,40 @@ import Synchronization
 /// Reads the output of this host's jobs from their pipes and writes it to log files.
 ///
 /// The pipes belong to the guard, which outlives the agent. While no agent runs, a job blocks once
-/// its pipe is full, so no output is lost. All work runs on the log loop, so that a slow disk
-/// cannot delay heartbeats. The methods are thread-safe.
+/// its pipe is full, so no output is lost. Files are used on the log loop, so that a slow disk
+/// cannot delay heartbeats. Pipes are read on another loop, which drops the output if the disk hangs (D6).
+/// The methods are thread-safe.
 package final class LogCollector: Sendable {
     /// The maximum size of one chunk that is delivered to a reader.
     package static let chunkBytes = 16 * 1024
 
     let directory: String
     let loop: any EventLoop
+    let statistics = LogWriteStatistics()
+    private let pipeLoop: any EventLoop
+    /// The runs whose pipes are being read, confined to the pipe loop.
+    private let openPipes: NIOLoopBoundBox<[RunID: Pipe]>
     private let journal: JournalForwarder?
     private let logger: Logger
     private let state: NIOLoopBoundBox<State>
     private let lastReaderID = Atomic<UInt64>(0)
 
+    private final class Pipe: Sendable {
+        /// Requests the next chunk, and is set while the last one waits for the log loop.
+        let resume = Mutex<(@Sendable () -> Void)?>(nil)
+        /// The number of bytes that were dropped since the last chunk that went to the log loop.
+        let droppedBytes = Atomic(0)
+
+        func resumeIfWaiting() { self.resume.withLock { $0.take() }?() }
+    }
+
     private struct State {
         /// The writers of the logs that are being written or read, by key.
         var writers: [ByteEqualString: RotatingLogWriter] = [:]
-        var pipes: Set<RunID> = []
+        /// The number of open pipes of each run.
+        var pipes: [RunID: Int] = [:]
+        /// The size of the output of each key that was lost, and that its log does not mention yet.
+        var gaps: [ByteEqualString: Int] = [:]
         var readers: [ByteEqualString: [UInt64: Reader]] = [:]
         var lostBytes = 0
         /// The amount of output from the newest run of each key.
@@ -63,11 +80,15 @@ package final class LogCollector: Sendable {
     /// - Parameters:
     ///   - directory: The log directory, which must exist.
     ///   - loop: The log loop, which must have no urgent work.
+    ///   - pipeLoop: A loop that uses no disk. Without one, a hung disk blocks the jobs.
     ///   - journal: Receives a copy of the output of jobs that log to the journal.
     ///   - logger: The logger for reports of lost output.
     package init(
-        directory: String, loop: any EventLoop, journal: JournalForwarder? = nil, logger: Logger
+        directory: String, loop: any EventLoop, pipeLoop: (any EventLoop)? = nil,
+        journal: JournalForwarder? = nil, logger: Logger
     ) {
+        self.pipeLoop = pipeLoop ?? loop
+        self.openPipes = .makeBoxSendingValue([:], eventLoop: self.pipeLoop)
         self.journal = journal
         self.directory = directory
         self.loop = loop
@@ -83,29 +104,85 @@ package final class LogCollector: Sendable {
     ) {
         self.loop.execute {
             self.writer(of: name.key).policy = policy
-            guard let descriptor = pipe.take() else { return }
-            guard !self.state.value.pipes.contains(name) else {
-                return DescriptorDisposalClient.shared.close(descriptor)
-            }
-            self.state.value.pipes.insert(name)
+            self.state.value.pipes[name, default: 0] += 1
             // The guard sends the pipe again with the exit report, possibly after it was read to
             // the end.
             let key = ByteEqualString(name.key)
             if self.state.value.latestRuns[key]?.token != name.token {
                 self.state.value.latestRuns[key] = RunOutputSize(token: name.token)
             }
+        }
+        self.pipeLoop.execute {
+            let descriptor = pipe.take()
+            guard let descriptor, self.openPipes.value[name] == nil else {
+                descriptor.map(DescriptorDisposalClient.shared.close)
+                return self.loop.execute { self.finishRun(name, dropped: 0) }
+            }
+            let open = Pipe()
+            self.openPipes.value[name] = open
             let journal = NIOLoopBoundBox(
                 policy.target == .journal ? self.journal?.stream(of: name, tick: tick) : nil,
-                eventLoop: self.loop)
-            DescriptorDisposalClient.shared.read(pipe: descriptor, on: self.loop) { buffer in
+                eventLoop: self.pipeLoop)
+            DescriptorDisposalClient.shared.read(pipe: descriptor, on: self.pipeLoop) {
+                buffer, resume in
                 guard let buffer else {
                     journal.value?.flush()
-                    return self.finishRun(name)
+                    self.openPipes.value[name] = nil
+                    let dropped = open.droppedBytes.exchange(0, ordering: .relaxed)
+                    return self.loop.execute { self.finishRun(name, dropped: dropped) }
                 }
-                self.append(name, buffer)
                 journal.value?.write(Array(buffer: buffer))
+                open.resume.withLock { $0 = resume }
+                self.forward(buffer, of: name, from: open)
             }
         }
+    }
+
+    /// Passes a chunk to the log loop or drops it, and then resumes its pipe.
+    ///
+    /// Must be called on the pipe loop.
+    private func forward(_ buffer: ByteBuffer, of name: RunID, from pipe: Pipe) {
+        guard !self.statistics.isDropping.load(ordering: .relaxed) else {
+            pipe.droppedBytes.add(buffer.readableBytes, ordering: .relaxed)
+            self.statistics.recordLoss(
+                of: buffer.readableBytes, cause: LogWriteStatistics.stalledCause)
+            return pipe.resumeIfWaiting()
+        }
+        self.loop.execute {
+            self.markGap(of: name, adding: 0)
+            self.append(name, buffer)
+            pipe.resumeIfWaiting()
+        }
+    }
+
+    /// Starts or stops dropping output, so that jobs continue while the log directory hangs.
+    package func setDropping(_ isDropping: Bool) {
+        self.pipeLoop.execute {
+            guard self.statistics.isDropping.exchange(isDropping, ordering: .relaxed) != isDropping
+            else { return }
+            for (name, pipe) in self.openPipes.value {
+                if isDropping { pipe.resumeIfWaiting() }
+                let dropped = pipe.droppedBytes.exchange(0, ordering: .relaxed)
+                if dropped > 0 { self.loop.execute { self.markGap(of: name, adding: dropped) } }
+            }
+        }
+    }
+
+    /// Writes a line about lost output into a log, as soon as that is possible.
+    ///
+    /// Must be called on the log loop.
+    private func markGap(of name: RunID, adding count: Int) {
+        let key = ByteEqualString(name.key)
+        let total = count + (self.state.value.gaps.removeValue(forKey: key) ?? 0)
+        guard total > 0, let file = self.state.value.writers[key] else { return }
+        let before = file.writtenBytes
+        let notice = "[holdfast: \(total) bytes dropped: the log file could not be written]\n"
+        if !file.append(notice: notice, of: name.token, at: WallClock.read()) {
+            self.state.value.gaps[key] = total
+        }
+        guard file.writtenBytes > before else { return }
+        self.state.value.latestRuns[key]?.byteCount += file.writtenBytes - before
+        for (id, _) in self.state.value.readers[key] ?? [:] { self.serve(key, id) }
     }
 
     /// Returns the writer for a key's log, and creates it if needed.
@@ -114,19 +191,24 @@ package final class LogCollector: Sendable {
     private func writer(of key: String) -> RotatingLogWriter {
         if let file = self.state.value.writers[ByteEqualString(key)] { return file }
         let file = RotatingLogWriter(
-            LogFileSet(directory: self.directory, name: Self.fileName(of: key)))
+            LogFileSet(directory: self.directory, name: Self.fileName(of: key)),
+            statistics: self.statistics)
         self.state.value.writers[ByteEqualString(key)] = file
         return file
     }
 
-    private func finishRun(_ name: RunID) {
-        self.state.value.pipes.remove(name)
+    private func finishRun(_ name: RunID, dropped: Int) {
+        self.markGap(of: name, adding: dropped)
+        self.state.value.pipes[name] = self.state.value.pipes[name].flatMap {
+            $0 > 1 ? $0 - 1 : nil
+        }
         let key = ByteEqualString(name.key)
         for (id, _) in self.state.value.readers[key] ?? [:] { self.serve(key, id) }
         self.closeWriterIfUnused(of: key)
         if self.state.value.latestRuns.count > self.state.value.writers.count + Self.maxFinishedRuns
         {
             let files = self.state.value.writers
+            self.state.value.gaps = self.state.value.gaps.filter { files[$0.key] != nil }
             self.state.value.latestRuns = self.state.value.latestRuns.filter {
                 files[$0.key] != nil
             }
@@ -136,7 +218,7 @@ package final class LogCollector: Sendable {
     /// Closes a key's log if it has no writing run and no readers.
     private func closeWriterIfUnused(of key: ByteEqualString) {
         guard self.state.value.readers[key] == nil,
-            !self.state.value.pipes.contains(where: { ByteEqualString($0.key) == key })
+            !self.state.value.pipes.keys.contains(where: { ByteEqualString($0.key) == key })
         else { return }
         self.state.value.writers[key] = nil
     }
@@ -157,6 +239,7 @@ package final class LogCollector: Sendable {
                 metadata: ["key": "\(name.key)", "errno": "\(errno)"])
         }
         self.state.value.lostBytes += lost
+        if lost > 0 { self.state.value.gaps[key, default: 0] += lost }
         for (id, reader) in self.state.value.readers[key] ?? [:] {
             if lost > 0 { self.deliverUnwritten(buffer, lost, of: name.token, to: reader) }
             self.serve(key, id)
@@ -247,7 +330,7 @@ package final class LogCollector: Sendable {
             guard reader.missedBytes > 0 else {
                 reader.isReading = false
                 let last = RunID(key: key.text, token: reader.log.filter.runs.upperBound)
-                guard reader.log.filter.followsUntilExit, !self.state.value.pipes.contains(last)
+                guard reader.log.filter.followsUntilExit, self.state.value.pipes[last] == nil
                 else {
                     return
                 }
@@ -294,6 +377,7 @@ package final class LogCollector: Sendable {
         for (rank, log) in orphans.sorted(by: { $0.age < $1.age }).enumerated()
         where log.age >= (rank < count ? ages.upperBound : ages.lowerBound) {
             log.files.remove()
+            self.statistics.recordProgress()
         }
     }
 

@@ -1,6 +1,7 @@
 import Glibc
 import HoldfastCore
 import HoldfastRecords
+import HoldfastSystem
 import SystemPackage
 
 /// Writes one job's output to log files of bounded size and rotates them.
@@ -11,6 +12,8 @@ final class RotatingLogWriter {
     let files: LogFileSet
     var policy: LogPolicy
     private var descriptor: FileDescriptor?
+    private var openError = Errno.badFileDescriptor
+    private var statistics: LogWriteStatistics?
     private var size = 0
     private var inode: UInt64 = 0
     /// The run and time of the latest output.
@@ -33,7 +36,10 @@ final class RotatingLogWriter {
     /// The index may otherwise be as large as the file's limit.
     private static let minIndexLimitBytes: UInt64 = 1024 * 1024
 
-    init(_ files: LogFileSet, policy: LogPolicy = LogPolicy()) {
+    init(
+        _ files: LogFileSet, policy: LogPolicy = LogPolicy(), statistics: LogWriteStatistics? = nil
+    ) {
+        self.statistics = statistics
         self.files = files
         self.policy = policy
     }
@@ -53,6 +59,19 @@ final class RotatingLogWriter {
             self.isIndexed = false
         }
         self.append(bytes)
+    }
+
+    /// Appends a line that is not the job's, and whose loss does not count.
+    ///
+    /// - Returns: Whether it was written.
+    func append(notice: String, of run: Token, at time: WallTime) -> Bool {
+        let (lost, statistics) = (self.lostBytes, self.statistics.take())
+        defer { (self.lostBytes, self.statistics) = (lost, statistics) }
+        self.reopenIfNeeded()
+        Array(((self.isAtLineStart ? "" : "\n") + notice).utf8).withUnsafeBytes {
+            self.append($0, of: run, at: time)
+        }
+        return self.lostBytes == lost
     }
 
     /// Appends bytes under the latest index entry.
@@ -91,6 +110,7 @@ final class RotatingLogWriter {
     }
 
     private func write(_ bytes: UnsafeRawBufferPointer) {
+        self.statistics?.recordProgress()
         if !self.isIndexed, self.descriptor != nil, var entry = self.indexEntry {
             let index = self.files.index(of: self.inode, forWriting: true)
             entry.offset = self.size
@@ -100,8 +120,16 @@ final class RotatingLogWriter {
         }
         var remaining = bytes
         while !remaining.isEmpty {
-            guard let written = try? self.descriptor?.write(remaining), written > 0 else {
+            self.statistics?.recordProgress()
+            let written: Int
+            do {
+                guard let descriptor else { throw self.openError }
+                written = try descriptor.write(remaining)
+                guard written > 0 else { throw Errno.noSpace }
+            } catch {
                 self.lostBytes += remaining.count
+                self.statistics?.recordLoss(
+                    of: remaining.count, cause: (error as? Errno ?? .ioError).fragment)
                 return
             }
             self.size += written
@@ -127,6 +155,7 @@ final class RotatingLogWriter {
         do {
             self.descriptor = try self.files.openForWriting()
         } catch {
+            self.openError = error
             // The log directory may also have been deleted.
             let canRetry =
                 error == .noSuchFileOrDirectory && mkdir(self.files.directory, 0o750) == 0
@@ -143,6 +172,7 @@ final class RotatingLogWriter {
         let count = Int(self.policy.fileCount)
         for number in stride(from: count - 1, through: 1, by: -1) {
             rename(self.files.path(number - 1), self.files.path(number))
+            self.statistics?.recordProgress()
         }
         if count == 1 { unlink(self.files.path) }
         self.open()

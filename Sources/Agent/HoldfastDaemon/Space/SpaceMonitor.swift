@@ -46,10 +46,10 @@ package final class SpaceMonitor {
 
     // MARK: Measuring
 
-    /// Measures on the log loop, which is allowed to block on a disk.
+    /// Measures on the data loop, which is allowed to block on a disk.
     private func measureDisk(_ directory: String, _ reserve: StoreReserve) {
         let reserves = self.keepsData
-        self.node.logs.loop.submit { () -> HostDiagnosis.DiskSpace? in
+        self.node.dataLoop.submit { () -> HostDiagnosis.DiskSpace? in
             var usage = statvfs()
             guard statvfs(directory, &usage) == 0, usage.f_blocks > 0 else { return nil }
             let total = UInt64(usage.f_blocks * usage.f_frsize)

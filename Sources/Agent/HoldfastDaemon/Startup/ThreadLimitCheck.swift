@@ -5,7 +5,7 @@ import SystemPackage
 /// Checks that the agent may start its threads, because SwiftNIO crashes if it cannot start one.
 enum ThreadLimitCheck {
     /// The number of threads to test, which is twice the number that the agent starts.
-    private static let threadCount = 24
+    private static let threadCount = 30
 
     /// Starts `threadCount` threads and joins them.
     ///

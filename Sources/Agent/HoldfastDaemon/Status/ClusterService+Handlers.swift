@@ -107,6 +107,7 @@ extension APIRequest {
 extension ClusterCache {
     /// Why jobs are not placed on this host although its session is open, or `nil` if they are (C9).
     var refusalOfJobs: String? {
+        if self.health.status.hasFailedDisk { return "disk writes are stalled" }
         let hosts = self.candidates(for: Placement(), among: self.candidates(at: NodeDriver.now()))
         guard !hosts.contains(where: { $0.host == self.host }) else { return nil }
         return "this host starts no jobs, because it is "

@@ -355,6 +355,15 @@ final class ClusterService {
                     + "Check the network and the firewalls between the two hosts.\(others)")
         }
         if let warning = self.node.faultToleranceWarning() { warnings.append(warning) }
+        let cache = self.node.cache
+        let stalled = cache.hosts.filter { host in
+            guard host != self.hostInfo.host, let record = cache.sessions[host]?.record else { return false }
+            return record.isOpen && record.candidate(host).hasFailedDisk
+        }
+        if !stalled.isEmpty {
+            let names = stalled.map(\.text).joined(separator: ", ")
+            warnings.append("disk writes are stalled on \(names); run 'holdfast status' there")
+        }
         if let warning = self.zoneWarning { warnings.append(warning) }
         if let engine = self.hostInfo.store?.engine, status.configuration?.engine == .builtin {
             warnings.append(

@@ -81,6 +81,9 @@ package struct HostDiagnosis {
     package var showsSecrets = false
     package var diskSpace: DiskSpace?
     package var slowCommit: SlowCommit?
+    /// A directory other than the data directory that does not respond (D6).
+    var stalledDirectory: String?
+    var lostOutputWarning: String?
     /// The reasons for the agent's crashes within `reportingPeriod`, oldest first.
     package var crashes: [String] = []
     /// Scheduled jobs that are blocked until a future time because the clock was set back.
@@ -105,6 +108,7 @@ package struct HostDiagnosis {
     /// Warnings about conditions that have cleared or do not affect jobs yet.
     package var warnings: [String] {
         var warnings: [String] = []
+        if let warning = self.lostOutputWarning { warnings.append(warning) }
         if let warning = self.lowDiskWarning { warnings.append(warning) }
         if let commit = self.slowCommit, !commit.isLatest, commit.age < Self.reportingPeriod {
             warnings.append(
@@ -370,10 +374,12 @@ package struct HostDiagnosis {
     }
 
     private var stalledDisk: Description? {
-        guard self.status.isDiskStalled else { return nil }
+        guard let directory = self.status.isDiskStalled ? self.dataDirectory : self.stalledDirectory
+        else { return nil }
         return (
-            "disk writes are stalled, and this host gives up its jobs if a write takes 10 s",
-            "check the disk of \(self.dataDirectory). The host resumes when a write completes."
+            "disk writes are stalled in \(directory). After about 10 s, this host gives up the jobs "
+                + "that another host can run, and drops output that it cannot write",
+            "check that disk and the kernel log. The host resumes when the disk responds."
         )
     }
 

@@ -210,6 +210,9 @@ struct HostConfigurationParser {
             if label.value.name == "host" {
                 diagnostics.report(
                     label.position, "the label 'host' is reserved for the name of the host")
+            } else if label.value.name == PlacementOrder.Candidate.failedDiskLabel.name {
+                diagnostics.report(
+                    label.position, "the label \(quoted(label.value.name)) is reserved")
             } else if AddressOffer.labelNames.contains(label.value.name) {
                 diagnostics.report(
                     label.position,

@@ -16,7 +16,7 @@ public struct ClusterProblemDocument: Codable, Hashable, Sendable {
         case noGuard = "no-guard"
         /// The data directory is almost out of space.
         case diskFull = "disk-full"
-        /// A disk write has been pending for longer than a heartbeat interval.
+        /// A directory that the agent writes to has not responded for seconds.
         case diskStalled = "disk-stalled"
         /// Disk writes take longer than a heartbeat interval.
         case diskSlow = "disk-slow"

@@ -18,9 +18,18 @@ extension Node {
             isCollecting: self.recovery.isCollecting,
             isMember: self.isMember(self.localVoter) && self.admissions.removedAt == nil,
             isDiskStalled: self.session.isDiskStalled,
-            hasDiskFailed: self.session.hasDiskFailed(at: self.outbox.now.clocks),
+            hasDiskFailed: self.session.hasDiskFailed(at: self.outbox.now.clocks)
+                && (!self.session.hasStrandedWork || self.hasOpenStandby),
             isShuttingDown: self.session.guardLink?.isShuttingDown == true,
             isVoterSilent: self.isSilent(configuration.voters[0].host), members: self.members)
+    }
+
+    /// Whether another host has a session, and could be the voter.
+    private var hasOpenStandby: Bool {
+        self.liveHosts.contains {
+            $0.host != self.settings.host && self.isUp($0.host)
+                && self.learner.sessions[$0.host]?.record.details?.reachesStore == true
+        }
     }
 
     /// Returns the calls that are due at the end of a turn, so that its changes share one commit.

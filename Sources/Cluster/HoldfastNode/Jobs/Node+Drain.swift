@@ -86,6 +86,12 @@ extension Node {
     /// Stops a local service if its record names another destination, or if this host is drained
     /// and another host can run it.
     mutating func handOverIfNeeded(_ key: Key, _ record: KeyRecord) {
+        if self.session.isEvacuating, record.isMovable, self.mayLaunch, self.runs.isRunning(key),
+            self.hasHealthyAlternative(for: record),
+            self.checkDependencies(of: key, record, retry: .reconcile(key))?.isEmpty == true
+        {
+            return self.runs.handOver(key, &self.outbox)
+        }
         guard record.destination != nil || self.isDrained, record.isMovable, self.mayLaunch,
             self.runs.isRunning(key)
         else { return }

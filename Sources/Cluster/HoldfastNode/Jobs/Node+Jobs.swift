@@ -188,7 +188,9 @@ extension Node {
         // A task prefers the host that it was assigned to, and waits here only after that host was slow.
         let placement = record.task == nil ? record.job?.spec.placement : nil
         let isAvoided = record.hostFailures.avoids(local)
-        if better == nil, isAvoided || placement?.prefer.isEmpty == false {
+        if better == nil,
+            isAvoided || placement?.prefer.isEmpty == false || self.session.reportsFailedDisk
+        {
             var preferred: Set<HostName> = []
             if let placement, !isAvoided {
                 preferred = PlacementOrder.hosts(

@@ -49,6 +49,9 @@ package struct Runs: Hashable, Sendable {
     /// The number of runs that are executing or frozen.
     var liveCount: Int { self.runs.values.count { !$0.hasEnded } }
 
+    /// The keys of those runs, in no particular order.
+    var liveKeys: [Key] { self.runs.compactMap { $1.hasEnded ? nil : $0 } }
+
     /// The keys whose run has ended but that are not yet known to be freed.
     var ended: [Key] { self.runs.filter(\.value.hasEnded).map(\.key) }
 

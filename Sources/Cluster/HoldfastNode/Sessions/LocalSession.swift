@@ -41,6 +41,14 @@ struct LocalSession: Sendable {
     private var orphan: OrphanedSession?
     /// The time since which local disk writes are known to have stalled, if they have.
     var diskStallStart: ClockReading?
+    /// The same for the other directories that the agent writes to.
+    var directoryStallStart: ClockReading?
+    /// Whether the session has the label of a failed disk (D6).
+    var reportsFailedDisk = false
+    /// Whether the services that another host can run are leaving because of a failed disk (D6).
+    var isEvacuating = false
+    /// Whether the lease is renewed despite a failed disk, for work that no other host can take (D6).
+    var hasStrandedWork = false
     /// The sequence number of the latest heartbeat, across all sessions.
     ///
     /// The first number is random. A new guard restarts the agent numbers, and the voters may
@@ -158,11 +166,17 @@ struct LocalSession: Sendable {
 
     var isDiskStalled: Bool { self.diskStallStart != nil }
 
-    /// Returns whether a stall has lasted so long that the session is no longer renewed (S11).
+    /// Returns whether a stall has lasted so long that this host gives up its work (S11).
     ///
     /// A busy disk takes seconds for a write, whatever the lease duration is.
     func hasDiskFailed(at now: ClockReading) -> Bool {
         self.diskStallStart.map { now.holderElapsed(since: $0) >= Self.diskStallLimit } ?? false
+    }
+
+    private func abandonsLease(at now: ClockReading) -> Bool {
+        // mutant d6StrandedWorkStays: true
+        guard !self.hasStrandedWork else { return false }
+        return self.hasDiskFailed(at: now)
     }
 
     /// With the second that detects a stall, a write may take ten seconds.
@@ -204,8 +218,13 @@ struct LocalSession: Sendable {
 
     /// The metadata that this host publishes in its session record.
     private var details: SessionHostMetadata {
-        SessionHostMetadata(
-            labels: self.settings.labels.map { SessionLabel(name: $0.name, value: $0.value) },
+        var labels = self.settings.labels
+        if self.reportsFailedDisk {
+            let label = PlacementOrder.Candidate.failedDiskLabel
+            labels.insert(label, at: labels.firstIndex { $0.name > label.name } ?? labels.endIndex)
+        }
+        return SessionHostMetadata(
+            labels: labels.map { SessionLabel(name: $0.name, value: $0.value) },
             address: self.address, leaseDuration: self.settings.configuredLease.leaseDuration,
             release: self.settings.release, reachesStore: self.reachesStore)
     }
@@ -299,7 +318,7 @@ struct LocalSession: Sendable {
         outbox.setTimer(.heartbeat, after: interval.scaled(by: 0.95) + jitter)
         // S11: the lease is renewed only while the guard responds and the local disk commits.
         // mutant s11DiskCommits: true
-        if !self.hasDiskFailed(at: outbox.now.clocks),
+        if !self.abandonsLease(at: outbox.now.clocks),
             // mutant s11GuardIsResponsive: true
             !self.isGuardUnresponsive(at: outbox.now.clocks)
         {
@@ -331,7 +350,7 @@ struct LocalSession: Sendable {
 
     /// Returns whether this host is currently sending heartbeats or probes for its session.
     func isHeartbeating(at now: ClockReading) -> Bool {
-        self.id != nil && !self.hasDiskFailed(at: now) && !self.isGuardUnresponsive(at: now)
+        self.id != nil && !self.abandonsLease(at: now) && !self.isGuardUnresponsive(at: now)
     }
 
     /// Returns whether the guard has left a renewal unconfirmed for longer than one heartbeat

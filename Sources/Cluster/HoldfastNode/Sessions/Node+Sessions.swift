@@ -70,7 +70,7 @@ extension Node {
     }
 
     /// Updates the session record if this host's labels, address or release have changed.
-    private mutating func publishSessionDetails() {
+    mutating func publishSessionDetails() {
         guard let cached = self.learner.sessions[self.settings.host],
             let change = self.session.detailsUpdate(for: cached.record),
             !self.proposals.isQueued(.background, at: self.sessionRegister)

@@ -107,6 +107,8 @@ package struct NodeStatus: Hashable, Sendable {
     package var cgroupFailure: String?
     package var isFenced: Bool
     package var isDiskStalled: Bool
+    /// Whether a directory has been stalled for so long that work is placed elsewhere (D6).
+    package var hasFailedDisk = false
     /// The number of local runs that are executing or frozen.
     package var runCount: Int
     /// The number of local runs that have ended but whose end is not yet known to be chosen.
@@ -205,6 +207,7 @@ extension Node {
             runCount: self.runs.liveCount, endedCount: self.runs.ended.count,
             configuration: self.configuration)
         status.cgroupFailure = self.session.guardLink?.hello.cgroupFailure
+        status.hasFailedDisk = self.session.reportsFailedDisk
         status.removedAt = self.admissions.removedAt
         status.lease = self.session.grantedSettings
         status.store = self.storeHealth(at: now.clocks)

@@ -15,6 +15,13 @@ package enum PlacementOrder {
             self.labels = labels
         }
 
+        /// The label that a host publishes while one of its disks does not respond (D6).
+        package static let failedDiskLabel = Label(name: "disk-stalled", value: "true")
+
+        package var hasFailedDisk: Bool {
+            !self.labels.isEmpty && self.labels.contains(Self.failedDiskLabel)
+        }
+
         /// The host's zone, which is the same for all hosts without that label.
         package var zone: ByteEqualString {
             ByteEqualString(self.labels.first { $0.name == "zone" }?.value ?? "")
@@ -30,7 +37,7 @@ package enum PlacementOrder {
     /// 1. Whether the host is the destination of a move.
     /// 2. Whether the job avoids the host because it keeps failing there (C15). Avoided hosts take
     ///    turns: the one whose last failure is oldest ranks first among them.
-    /// 3. The number of preferred labels that the host has.
+    /// 3. The number of preferred labels that the host has. A host whose disk has failed is below all.
     /// 4. The host of the last run. It ranks first, so that a restart keeps its caches. It ranks
     ///    last if it failed to launch the job, was lost or handed the job over. Unless
     ///    `staysAfterFailure` is set, hosts with failures rank lower still, and take turns.
@@ -69,7 +76,7 @@ package enum PlacementOrder {
             let group = (
                 host == destination
                     ? 1 : penalty != nil && failures.avoids(host) ? penalty ?? 0 : 0,
-                isPlain ? 0 : Self.preference(for: candidates[index], placement),
+                Self.preference(for: candidates[index], placement),
                 (staysAfterFailure ? nil : penalty) ?? Self.affinity(of: host, lastOutcome)
             )
             ranks.append(Rank(group: group, hash: hashes.hash(host.text), index: index))
@@ -111,9 +118,9 @@ package enum PlacementOrder {
         return Set(candidates.lazy.filter { Self.preference(for: $0, placement) > own }.map(\.host))
     }
 
-    /// Returns how many of a job's preferred labels the candidate has.
+    /// Returns how many of a job's preferred labels the candidate has, or -1 if its disk has failed.
     static func preference(for candidate: Candidate, _ placement: Placement) -> Int {
-        placement.prefer.count { Self.hasLabel(candidate, $0) }
+        candidate.hasFailedDisk ? -1 : placement.prefer.count { Self.hasLabel(candidate, $0) }
     }
 
     static func affinity(of host: HostName, _ last: RunOutcome?) -> Int {

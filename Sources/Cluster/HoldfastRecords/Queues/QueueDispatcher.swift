@@ -382,6 +382,9 @@ package struct QueueDispatcher: Sendable {
         else { return nil }
         self.preferredHosts[slot] = nil
         var loads = Dictionary(self.preferredHosts.values.map { ($0, 1) }, uniquingKeysWith: +)
+        for candidate in snapshot.hosts where candidate.hasFailedDisk {
+            loads[candidate.host] = .max / 2
+        }
         for (age, attempt) in task.attempts.reversed().enumerated().reversed() {
             loads[attempt.outcome.session.host] = .max - age
         }
@@ -516,7 +519,7 @@ package struct QueueDispatcher: Sendable {
         guard queue.queue?.rateLimit == nil else { return false }
         let eligible = snapshot.hosts.filter { PlacementOrder.isEligible($0, queue.placement) }
         guard let own = eligible.first(where: { $0.host == host }) else { return false }
-        guard queue.placement.prefer.isEmpty else {
+        guard queue.placement.prefer.isEmpty, !own.hasFailedDisk else {
             let preference = PlacementOrder.preference(for: own, queue.placement)
             return eligible.allSatisfy {
                 PlacementOrder.preference(for: $0, queue.placement) <= preference

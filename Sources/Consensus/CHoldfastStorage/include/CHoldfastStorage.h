@@ -35,6 +35,13 @@ int holdfast_reserve_blocks(int fd, int64_t offset, int64_t count);
 int holdfast_rewrite(int fd, int64_t start, int64_t end);
 
 /*
+ * Reads the first block of a file from its device, and leaves the descriptor in direct mode.
+ *
+ * Fails with -EINVAL if the file system has no direct I/O, or with an error of read(2).
+ */
+int holdfast_read_uncached(int fd);
+
+/*
  * Gets the salt of a write-ahead log of SQLite, and the number of frames up to its last intact
  * commit. Both are 0 if the header is invalid. SQLite reveals that number only by a checkpoint.
  * See section 4 of https://www.sqlite.org/fileformat.html.

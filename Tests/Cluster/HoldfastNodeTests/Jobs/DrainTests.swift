@@ -43,6 +43,37 @@ struct DrainTests {
         cluster.events.filter { $0.host == host && $0.event.kind == kind }.map(\.event)
     }
 
+    @Test(
+        "D6: A host whose disk hangs keeps exactly the services that no other host can run",
+        arguments: [true, false], [true, false])
+    func hungDisk(isDataDirectory: Bool, isShared: Bool) throws {
+        var cluster = try TestCluster.serving()
+        let (host, pinned, free) = (name("a"), key("pinned"), key("free"))
+        Self.declare(pinned, Self.service { $0.placement = Self.pinned(host) }, &cluster)
+        Self.declare(
+            free, Self.service { $0.placement.prefer = Self.pinned(host).require }, &cluster)
+        cluster.run(for: .seconds(2))
+        try #require(cluster.runners(of: free) == [host])
+        func setStalled(_ isStalled: Bool) {
+            for (delay, other) in [host, name("b"), name("c")].prefix(isShared ? 3 : 1).enumerated()
+            {
+                cluster.deliver(
+                    isDataDirectory ? .diskStalled(isStalled) : .directoryStalled(isStalled),
+                    to: other, after: .seconds(delay))
+            }
+        }
+        setStalled(true)
+        for second in 1...30 {
+            cluster.run(for: .seconds(1))
+            #expect(cluster.runners(of: pinned) == [host])
+            if isShared || second < 10 { #expect(cluster.runners(of: free) == [host]) }
+        }
+        #expect(cluster.runners(of: free).map { $0 == host } == [isShared])
+        setStalled(false)
+        cluster.run(for: .seconds(8))
+        #expect(cluster.hosts[name("b")]?.node?.candidates.count { !$0.hasFailedDisk } == 3)
+    }
+
     /// Returns a three-host cluster that runs `count` services, and the keys of those services.
     private static func running(_ count: Int) throws -> (TestCluster, [Key]) {
         var cluster = try TestCluster.serving()

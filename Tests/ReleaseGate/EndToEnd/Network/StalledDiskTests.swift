@@ -68,6 +68,51 @@ extension EndToEndTests.NetworkTests {
         }
 
         @Test(
+            "In a quiet cluster, jobs leave a hung disk or continue without their output (D6)",
+            .timeLimit(.minutes(4)), arguments: [(1, true), (3, true), (3, false), (4, true)])
+        func quietCluster(size: Int, includesData: Bool) throws {
+            var options = Network.options(canStall: true)
+            options.size = size
+            try Cluster.run(options) { cluster in
+                let host = cluster.hosts[size - 1]
+                let logs = try StallingDisk("logs", megabytes: 200, in: cluster.scratch)
+                defer { logs.remove() }
+                chmod(logs.path, 0o777)
+                try host.configure("logs", logs.path)
+                try cluster.start()
+                let beat = cluster.scratch.path + "/beat"
+                try cluster.expectCommand("install -m 666 /dev/null \(beat)")
+                try cluster.apply(
+                    """
+                      pinned:
+                        shell: while :; do printf '%030000d\\n' 0; echo >>\(beat); sleep 0.1; done
+                        hosts: {require: {host: \(host.name)}}
+                      free: {command: [sleep, '1000'], hosts: {prefer: {host: \(host.name)}}}
+                    """)
+                let pinned = try cluster.waitUntilRunning("pinned")
+                let free = try cluster.waitUntilRunning("free")
+                try #require(free.host == host.name)
+                try logs.stall()
+                if includesData { try host.disk?.stall() }
+                try cluster.retryUntilSuccess("holdfast status | grep 'recently dropped'", at: host)
+                #expect(try host.api.send(.status).problems.map(\.kind) == [.diskStalled])
+                if size > 1 {
+                    let moved = try cluster.waitUntilRunning(
+                        "free", above: try #require(free.token), within: 60)
+                    #expect(moved.host != host.name)
+                }
+                MonotonicClock.sleep(Network.leaseSeconds * 2)
+                try cluster.expectCommand(": >\(beat)")
+                try cluster.retryUntilSuccess("test $(wc -l <\(beat)) -gt 20")
+                logs.resume()
+                host.disk?.resume()
+                try cluster.retryUntilSuccess("holdfast status", at: host)
+                try cluster.retryUntilSuccess("grep -q 'bytes dropped' \(logs.path)/pinned.log*")
+                #expect(try cluster.waitUntilRunning("pinned").token == pinned.token)
+            }
+        }
+
+        @Test(
             "No job pauses while every disk takes six seconds for a write (S11)", .timed,
             .timeLimit(.minutes(3)))
         func busyDisks() throws {

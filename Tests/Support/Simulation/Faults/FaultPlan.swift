@@ -97,7 +97,7 @@ package struct FaultPlan: Equatable, Sendable {
     /// The maximum delay before a killed agent or guard is restarted.
     package var restartDelay = Duration.seconds(10)
 
-    /// The rate at which a disk stalls for up to `maximumStallDuration`.
+    /// The rate at which a disk stalls for up to `maximumStallDuration`, or sometimes three times as long.
     package var diskStalls = 0.0
     package var maximumStallDuration = Duration.seconds(8)
     /// The maximum normal duration of a sync.

@@ -89,7 +89,13 @@ extension Simulation {
         }
         if self.occurs(self.plan.diskStalls) {
             self.statistics.diskStalls += 1
-            self.stallDisk(host, for: self.random.duration(upTo: self.plan.maximumStallDuration))
+            let duration = self.random.duration(upTo: self.plan.maximumStallDuration)
+            // Some stalls last until the host gives up its work (D6).
+            switch self.statistics.diskStalls % 4 {
+            case 2: self.stallDirectory(host, for: duration * 3)
+            case 3: self.stallDisk(host, for: duration * 3)
+            default: self.stallDisk(host, for: duration)
+            }
         }
         // A clone whose disk changes would be a copied directory instead of a cloned machine (M4).
         if !self.hosts[host].isClone { self.drawDiskFaults(of: host) }

@@ -91,4 +91,15 @@ extension Simulation {
             .agentReceives(host, incarnation: incarnation, .diskStalled(false)),
             at: self.now + duration)
     }
+
+    /// Stalls a host's log directory, which only its agent notices (D6).
+    package mutating func stallDirectory(_ host: Int, for duration: Duration) {
+        self.log(host, "disk", "its log directory stalls for \(duration)")
+        let incarnation = self.hosts[host].agentIncarnation
+        for (isStalled, time) in [(true, self.now), (false, self.now + duration)] {
+            self.queue.add(
+                .agentReceives(host, incarnation: incarnation, .directoryStalled(isStalled)),
+                at: time)
+        }
+    }
 }
