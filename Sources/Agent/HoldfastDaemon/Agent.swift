@@ -103,7 +103,7 @@ package final class Agent: Sendable {
             guard case .hostMismatch = error, StoreSummary(directory: directory)?.isUnused == true
             else { throw error }
             // A renamed host gets a new key, because this machine may be one of many clones.
-            try DecommissionMarker.mark(directory)
+            try DecommissionMarker.mark(directory, keepsFiles: false)
             return try open()
         }
     }
@@ -120,8 +120,9 @@ package final class Agent: Sendable {
         let key = try keys.loadOrCreate()
         if durable.configuration == nil, durable.acceptor != key.fingerprint {
             // The key file was lost. A host outside a cluster has no state to keep, so it starts
-            // over.
-            try DecommissionMarker.mark(self.configuration.dataDirectory)
+            // over. A damaged log can hide that it was in one.
+            try DecommissionMarker.mark(
+                self.configuration.dataDirectory, keepsFiles: durable.lostWrites != nil)
             AgentProcess.requestReexec()
         }
         StoredHostName.recordMachine(in: self.configuration.dataDirectory)
@@ -139,7 +140,8 @@ package final class Agent: Sendable {
         let commands = Mailbox<NodeCommand>(to: loop)
         let notifications = Mailbox<NodeNotification>(to: apiLoop)
         let logs = LogCollector(
-            directory: self.configuration.logsDirectory, loop: self.logGroup.next(), pipeLoop: self.pipeGroup.next(),
+            directory: self.configuration.logsDirectory, loop: self.logGroup.next(),
+            pipeLoop: self.pipeGroup.next(),
             journal: JournalForwarder(host: self.configuration.name, logger: self.logger),
             logger: self.logger)
         // The threads that lease renewal depends on outrank jobs: this loop, the committer and the
@@ -198,7 +200,8 @@ package final class Agent: Sendable {
             api.space.start(directory: self.configuration.dataDirectory, store: hostInfo.store)
             DirectoryMonitor(
                 node, data: DirectoryProbe(self.configuration.dataDirectory, hasStore: true),
-                sockets: ConfigurationFile.directory(of: self.configuration.socket), socketLoop: self.socketGroup.next()
+                sockets: ConfigurationFile.directory(of: self.configuration.socket),
+                socketLoop: self.socketGroup.next()
             ).run()
             DeletedJobLogCleaner(APIServiceContext(node: node, hostInfo: hostInfo)).run()
             if let store = hostInfo.store { StoreMonitor(store, node).run() }

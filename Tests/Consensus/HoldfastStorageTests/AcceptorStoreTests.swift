@@ -29,7 +29,7 @@ extension StorageTests {
             let before = try self.fixture.load()
             try DecommissionMarker.wipeIfMarked(self.fixture.dataDirectory)
             #expect(try self.fixture.load() == before)
-            try DecommissionMarker.mark(self.fixture.dataDirectory)
+            try DecommissionMarker.mark(self.fixture.dataDirectory, keepsFiles: false)
             #expect(try self.fixture.load() == before)
             try DecommissionMarker.wipeIfMarked(self.fixture.dataDirectory)
             let other = AcceptorID(high: 1, low: 1)
@@ -39,6 +39,21 @@ extension StorageTests {
             // The marker was removed too, so the new contents are not wiped.
             try DecommissionMarker.wipeIfMarked(self.fixture.dataDirectory)
             #expect(try self.fixture.open().acceptor == other)
+        }
+
+        @Test("Files that are set aside stay together and usable, even if the move is interrupted")
+        func settingAside() throws {
+            let path = self.fixture.dataDirectory
+            try self.fixture.open().commit([.configuration([1, 2])])
+            let before = try self.fixture.load()
+            let archive = try #require(try DecommissionMarker.mark(path, keepsFiles: true))
+            mkdir(archive, 0o700)
+            rename(path + "/store.db", archive + "/store.db")
+            #expect(try DecommissionMarker.archiveFiles(path) == archive)
+            #expect(try self.fixture.load().configuration == nil)
+            let old = try AcceptorStore(
+                directory: archive, host: HostName("h1"), freshIdentity: StoreFixture.identity)
+            #expect(try old.load() == before)
         }
 
         @Test("The database file shrinks incrementally after most of its rows are dropped")

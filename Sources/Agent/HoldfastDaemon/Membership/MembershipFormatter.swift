@@ -182,12 +182,12 @@ enum MembershipFormatter {
                 next: "wait until it has finished", .temporary)
         case .hasNoData(let others):
             return refused(
-                "this host has no copy of the data", next: Self.recover(on: others, cluster),
+                "this host has no copy of the data", next: Self.recover(on: others),
                 .temporary)
         case .amnesic(let others):
             return refused(
                 "the data directory of this host was rolled back",
-                next: Self.recover(on: others, cluster), .temporary)
+                next: Self.recover(on: others), .temporary)
         case .unreachableMembers(let hosts):
             let names = hosts.map(\.text).joined(separator: ",")
             return refused(
@@ -230,8 +230,8 @@ enum MembershipFormatter {
         }
     }
 
-    private static func recover(on hosts: [HostName], _ cluster: String) -> String {
-        guard !hosts.isEmpty else { return QuorumLossAdvice.restoreSteps(for: cluster) }
+    private static func recover(on hosts: [HostName]) -> String {
+        guard !hosts.isEmpty else { return DataDirectoryAdvice.adoptionReferral(to: "this host") }
         return "run the same command on a host that has the data: "
             + hosts.map(\.text).joined(separator: ", ")
     }

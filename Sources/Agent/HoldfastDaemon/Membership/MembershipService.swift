@@ -447,7 +447,7 @@ final class MembershipService {
         self.waitUntil({ self.hasHandedOver }) {
             guard self.hasHandedOver else { return completion(.failure(self.stillNeededError)) }
             let warning = isCurrent ? self.node.faultToleranceWarning(isLeaving: true) : nil
-            self.discardState(cluster, warning: warning, completion)
+            self.discardState(cluster, keepsFiles: !isCurrent, warning: warning, completion)
         }
     }
 
@@ -481,17 +481,24 @@ final class MembershipService {
     }
 
     /// Re-executes the agent with an empty data directory, and responds to the client.
+    ///
+    /// The files may be the last copy, unless a quorum has just taken over from this host.
     private func discardState(
-        _ cluster: String, isDestroyed: Bool = false, warning: String? = nil,
+        _ cluster: String, isDestroyed: Bool = false, keepsFiles: Bool = true,
+        warning: String? = nil,
         _ completion: @escaping ReplyHandler<MembershipDocument>
     ) {
         let host = self.hostInfo.host
         do {
-            try self.restart.restartWithEmptyDirectory()
+            let archive = try self.restart.restartWithEmptyDirectory(keepsFiles: keepsFiles)
             var document = MembershipDocument(
                 cluster: "", hosts: [], voters: [], desiredVoterCount: 0,
                 summary: isDestroyed
                     ? "Cluster \(cluster) was deleted" : "\(host) has left \(cluster)")
+            if let archive {
+                document.summary +=
+                    ". This host's old data is in \(archive); delete it once you no longer need it"
+            }
             document.warning = warning
             completion(.success(document))
         } catch {
@@ -499,9 +506,9 @@ final class MembershipService {
                 .failure(
                     APIFailure(
                         status: 500,
-                        summary: "\(host) has left \(cluster), but cannot delete its data",
+                        summary: "\(host) has left \(cluster), but cannot empty its data directory",
                         why: "\(error)",
-                        next: "stop holdfastd, empty its data directory, and start it again",
+                        next: "check the disk and its free space, then run the same command again",
                         exit: .inputOutput)))
         }
     }

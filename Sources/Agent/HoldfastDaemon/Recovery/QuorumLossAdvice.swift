@@ -14,21 +14,17 @@ enum QuorumLossAdvice {
 
     /// Returns the instruction to recover without the voters in `lost`, including the host on which
     /// to run the command.
-    static func steps(without lost: [HostName], _ status: NodeStatus) -> String {
-        let command = Self.command(without: lost, status)
-        guard !status.recoverySources.isEmpty else {
-            return Self.restoreSteps(for: status.configuration?.name ?? "")
+    static func steps(
+        without lost: [HostName], _ status: NodeStatus, _ advice: DataDirectoryAdvice? = nil
+    ) -> String {
+        if let source = status.recoverySources.first(where: \.canRecover) {
+            return "run \(Self.command(without: lost, status)) on \(source.host)"
         }
-        let host = status.recoverySources.first(where: \.canRecover)?.host
-        return
-            "run \(command) on \(host?.text ?? "a member whose data directory was not rolled back")"
-    }
-
-    /// Returns the instructions for restoring a backup, which apply if no surviving host has data.
-    static func restoreSteps(for cluster: String) -> String {
-        "restore a backup, because no reachable host has usable data: run "
-            + "'holdfast leave --destroy \(shell: cluster)' on each remaining host, then "
-            + "'holdfast init \(shell: cluster) --from BACKUP' on one of them"
+        guard let newest = status.recoverySources.first?.host.text else {
+            return DataDirectoryAdvice.restoreSteps(for: status.configuration?.name ?? "")
+        }
+        return advice?.adoptionSteps(on: newest, without: status.peers.map(\.host.text))
+            ?? DataDirectoryAdvice.adoptionReferral(to: newest)
     }
 
     /// Returns the hint for a command that needs a quorum, or `nil` if there is a quorum or no

@@ -22,8 +22,13 @@ package struct AgentReexec: Sendable {
     var keys: HostKeyStore? { self.directory.map(HostKeyStore.init) }
 
     /// Marks the data directory to be emptied, and restarts the agent.
-    func restartWithEmptyDirectory() throws {
-        if let directory { try DecommissionMarker.mark(directory) }
+    ///
+    /// - Returns: With `keepsFiles`, the directory that will have the old files.
+    func restartWithEmptyDirectory(keepsFiles: Bool) throws -> String? {
+        let archive = try self.directory.flatMap {
+            try DecommissionMarker.mark($0, keepsFiles: keepsFiles)
+        }
         self.restart()
+        return archive
     }
 }

@@ -1,4 +1,5 @@
 import Glibc
+import HoldfastAPI
 import HoldfastCore
 import HoldfastNode
 import HoldfastSpec
@@ -89,7 +90,7 @@ struct DataDirectoryAdvice: Sendable {
         }
         let adopt = self.command("--adopt-data --lost \(others.joined(separator: ","))")
         return ["use the original directory if it still exists"]
-            + self.rejoinSteps(host, when: "otherwise, ")
+            + self.rejoinSteps(host, when: "otherwise, if another host has usable data, ")
             + ["only if no other host has usable data, run '\(adopt)'"]
     }
 
@@ -105,6 +106,32 @@ struct DataDirectoryAdvice: Sendable {
             "without a file backup, \(self.resetStep)",
             "then \(Self.startStep), and run 'holdfast init NAME --from BACKUP'",
         ]
+    }
+
+    /// Returns the steps for a cluster in which every reachable copy has lost writes.
+    ///
+    /// `host` has the newest copy, and `others` are all other members.
+    func adoptionSteps(on host: String, without others: [String]) -> String {
+        let lost = others.isEmpty ? "" : " --lost " + others.joined(separator: ",")
+        guard host == self.configuration.name.text else { return Self.adoptionReferral(to: host) }
+        return
+            "continue with this host's copy, which lacks the latest writes: stop the guard and the "
+            + "agent on every host, and run '\(self.command("--adopt-data" + lost))' here. Then "
+            + "\(Self.startStep). On each other host, run holdfastd with --reset-data, start it, and "
+            + "join it again. Restore a backup instead only if it is newer"
+    }
+
+    /// Returns the advice to get `adoptionSteps` from the host that knows its own paths.
+    static func adoptionReferral(to host: String) -> String {
+        "run 'holdfast status' on \(host), which explains how --adopt-data keeps the remaining data"
+    }
+
+    /// Returns the steps for a cluster in which no running host has a copy.
+    static func restoreSteps(for cluster: String) -> String {
+        "look for a data directory of a voter or of the replica, even a damaged one or a file backup: "
+            + "holdfastd --adopt-data can continue with it (see DATA DIRECTORY in holdfastd(8)). If "
+            + "there is none, run 'holdfast leave --destroy \(shell: cluster)' on each remaining host, "
+            + "then 'holdfast init \(shell: cluster) --from BACKUP' on one of them"
     }
 
     /// Returns the hint for a sequence database that cannot be used.

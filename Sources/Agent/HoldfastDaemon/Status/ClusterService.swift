@@ -12,6 +12,7 @@ import HoldfastTrust
 /// Confined to the API loop.
 final class ClusterService {
     let context: APIServiceContext
+    private let startedAt = ContinuousClock.now
     var node: APILoopNodeClient { self.context.node }
     private var hostInfo: HostInfo { self.context.hostInfo }
 
@@ -131,6 +132,7 @@ final class ClusterService {
     var hostDiagnosis: HostDiagnosis {
         var diagnosis = self.node.diagnosis
         diagnosis.crashes = self.hostInfo.crashHistory?.recentReasons(at: WallClock.read()) ?? []
+        diagnosis.uptime = .now - self.startedAt
         diagnosis.wrongClock = self.node.cache.health.wrongClock
         diagnosis.advice = self.hostInfo.advice
         diagnosis.sequenceFailure = self.hostInfo.sequences?.storageFailure.withLock { $0 }
@@ -357,7 +359,9 @@ final class ClusterService {
         if let warning = self.node.faultToleranceWarning() { warnings.append(warning) }
         let cache = self.node.cache
         let stalled = cache.hosts.filter { host in
-            guard host != self.hostInfo.host, let record = cache.sessions[host]?.record else { return false }
+            guard host != self.hostInfo.host, let record = cache.sessions[host]?.record else {
+                return false
+            }
             return record.isOpen && record.candidate(host).hasFailedDisk
         }
         if !stalled.isEmpty {

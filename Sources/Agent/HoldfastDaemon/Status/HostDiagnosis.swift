@@ -49,6 +49,9 @@ package struct HostDiagnosis {
 
     /// How long `holdfast status` reports a slow commit or a crash after it occurred.
     package static let reportingPeriod = Duration.seconds(600)
+    /// How long either remains a problem if nothing further happens, and then becomes a warning.
+    private static let slowDiskPeriod = Duration.seconds(15)
+    private static let crashLoopPeriod = Duration.seconds(60)
     /// The minimum time for which the cluster alerts count a disk as slow after a slow commit.
     private static let slowDiskAlertPeriod = Duration.seconds(60)
     /// The number of crashes within `reportingPeriod` that counts as a crash loop.
@@ -86,6 +89,8 @@ package struct HostDiagnosis {
     var lostOutputWarning: String?
     /// The reasons for the agent's crashes within `reportingPeriod`, oldest first.
     package var crashes: [String] = []
+    /// The time since the agent started.
+    package var uptime = Duration.zero
     /// Scheduled jobs that are blocked until a future time because the clock was set back.
     package var blockedSchedules: [Key] = []
     /// The warning that this host's clock differs from the cluster time.
@@ -110,7 +115,7 @@ package struct HostDiagnosis {
         var warnings: [String] = []
         if let warning = self.lostOutputWarning { warnings.append(warning) }
         if let warning = self.lowDiskWarning { warnings.append(warning) }
-        if let commit = self.slowCommit, !commit.isLatest, commit.age < Self.reportingPeriod {
+        if let commit = self.slowCommit, self.slowDisk == nil, commit.age < Self.reportingPeriod {
             warnings.append(
                 "a disk write took \(Self.text(commit.duration)), \(Self.text(commit.age)) ago")
         }
@@ -226,10 +231,10 @@ package struct HostDiagnosis {
         let caution =
             wasLost == true
             ? "a recovery declared this host lost, so it may hold writes that the cluster lacks. "
-                + "Copy \(self.dataDirectory) if you need them. Then " : ""
+                + "To keep them, " : ""
         return (
             "this host was removed from \(self.clusterName) and runs no jobs",
-            caution + "run 'holdfast leave' here, which deletes its data. " + Self.rejoinHint
+            caution + "run 'holdfast leave' here, which sets its data aside. " + Self.rejoinHint
         )
     }
 
@@ -255,7 +260,8 @@ package struct HostDiagnosis {
             "this host's key is rejected by \(Self.list(self.hostsRefusingKey)): the "
                 + "key file was lost, or is older than the last 'holdfast rekey'",
             "if you have the newest key file, put it into \(self.dataDirectory) and restart the "
-                + "agent. Otherwise, " + (self.advice?.rejoinSteps(self.host.text) ?? []).joined(separator: "; ") + "."
+                + "agent. Otherwise, "
+                + (self.advice?.rejoinSteps(self.host.text) ?? []).joined(separator: "; ") + "."
         )
     }
 
@@ -266,7 +272,7 @@ package struct HostDiagnosis {
         }
         return (
             "the guard is not running, so this host cannot run jobs",
-            "start holdfast-guard. With systemd, run 'systemctl start holdfast'."
+            "start holdfast-guard. With systemd, run 'systemctl start holdfast'. If it exits, its log has the cause."
         )
     }
 
@@ -303,7 +309,9 @@ package struct HostDiagnosis {
                     "stop holdfastd on \(Self.list(rolledBack)), then run \(recover) on \($0). "
                         + "Start the stopped hosts again and run 'holdfast leave' on each. "
                         + Self.rejoinHint
-                } ?? "start every voter whose data is intact, then run 'holdfast status' again."
+                }
+                    ?? "start every host whose data is intact, then run 'holdfast status' again. If there is none, "
+                    + QuorumLossAdvice.steps(without: unavailable, self.status, self.advice) + "."
             )
         }
         // A voter that sends messages but does not respond is not lost, and `recover` would reject
@@ -331,7 +339,7 @@ package struct HostDiagnosis {
         let isChangeStuck = !holders.isEmpty && !holders.contains(where: \.isVoter)
         let lost = unreachableVoters + rolledBack
         let canRecover = self.voters.count - lost.count < configuration.majority || isChangeStuck
-        let steps = QuorumLossAdvice.steps(without: lost, self.status)
+        let steps = QuorumLossAdvice.steps(without: lost, self.status, self.advice)
         return (
             "no quorum: this host cannot reach \(Self.list(unreachable))",
             "start or reconnect \(Self.list(unreachable)). Jobs then resume automatically."
@@ -384,7 +392,7 @@ package struct HostDiagnosis {
     }
 
     private var slowDisk: Description? {
-        guard let commit = self.slowCommit, commit.isLatest, commit.age < Self.reportingPeriod,
+        guard let commit = self.slowCommit, commit.isLatest, commit.age < Self.slowDiskPeriod,
             !self.status.isDiskStalled
         else { return nil }
         return (
@@ -409,14 +417,16 @@ package struct HostDiagnosis {
     }
 
     private var crashLoop: Description? {
-        guard let reason = self.lastCrash, self.crashes.count >= Self.crashLoopCount else {
+        guard let reason = self.lastCrash, self.crashes.count >= Self.crashLoopCount,
+            self.uptime < Self.crashLoopPeriod
+        else {
             return nil
         }
         return (
             "the agent exited unexpectedly \(self.crashes.count) times in the last 10 minutes. "
                 + "Last reason: \(reason)",
             "find the cause in the log of holdfastd. With systemd, run "
-                + "'journalctl -u holdfast-agent'. A clean restart clears this problem."
+                + "'journalctl -u holdfast-agent'. A minute without an exit clears this problem."
         )
     }
 

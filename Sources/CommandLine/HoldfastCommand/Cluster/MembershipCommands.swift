@@ -180,8 +180,9 @@ struct LeaveCommand: ParsableCommand {
             vote moves to another host. The host then erases its cluster data, and can join \
             another cluster.
 
-            If the quorum is lost and no reachable host can recover the cluster, --destroy erases \
-            this host's data without a quorum.
+            If the quorum is lost and no reachable host can recover the cluster, --destroy leaves \
+            without a quorum. With that option, and on a host that was removed earlier, the data \
+            may be the last copy. It is moved to a subdirectory, which the command names.
 
             EXIT STATUS:
               0   This host is no longer in a cluster.

@@ -2,10 +2,10 @@ internal import Glibc
 internal import HoldfastSystem
 internal import SystemPackage
 
-/// Marks the data directory of a host that has left its cluster, so that the next agent wipes it.
+/// Marks a data directory, so that the next agent deletes its files or sets them aside.
 ///
-/// The marker file is written before anything is deleted, which makes the wipe atomic across power
-/// failures.
+/// The marker is durable before any file is touched, and names the subdirectory that gets the files.
+/// Whoever finds it finishes the same change.
 package enum DecommissionMarker {
     private static let markerName = "left"
     /// The agent's files in deletion order, excluding the lock file.
@@ -13,63 +13,78 @@ package enum DecommissionMarker {
     /// The host key is first. If it outlived the store, a new store would take over the identity of
     /// the old one.
     private static let files =
-        ["key.draft", "key", "key.pending", "sequences.mark", "sequences.db", "sequences.db-wal", "sequences.db-shm"]
+        [
+            "key.draft", "key", "key.pending", "sequences.mark", "sequences.db", "sequences.db-wal",
+            "sequences.db-shm",
+        ]
         + HintFile.allCases.map(\.rawValue)
         + ["store.db", "store.db-shm", "store.mark", "store.db-wal"]
 
     /// Writes the marker, so that the agent next starts with an empty data directory.
     ///
+    /// - Returns: With `keepsFiles`, the path of the subdirectory that will have the files.
     /// - Throws: `.systemCallFailed` if the marker cannot be written or synced.
-    package static func mark(_ path: String) throws(FatalStoreError) {
-        let marker = "\(path)/\(Self.markerName)"
-        let file = try FatalStoreError.attempt(.createDirectory, marker) {
-            try FileDescriptor.openFile(marker, .writeOnly, .create)
+    @discardableResult
+    package static func mark(_ path: String, keepsFiles: Bool) throws(FatalStoreError) -> String? {
+        var name = try Self.read(path) ?? ""
+        if name.isEmpty, keepsFiles {
+            name = "old-" + String(UInt32.random(in: 1 << 28 ... .max), radix: 16)
         }
-        defer { try? file.close() }
-        try FatalStoreError.attempt(.syncDirectory, path) { try file.sync() }
-        try DataDirectory.sync(path)
+        try DataDirectory.replace(Self.markerName, in: path, with: name, as: .writeFile)
+        return name.isEmpty ? nil : "\(path)/\(name)"
     }
 
-    /// Deletes the agent's files if the directory has the marker.
+    /// Deletes or moves the agent's files if the directory has the marker.
     ///
-    /// No agent may use the directory during this call.
-    ///
-    /// - Throws: `.systemCallFailed` if a file cannot be deleted or the directory cannot be synced.
+    /// - Throws: `.inUse` if an agent is running, or `.systemCallFailed`.
     package static func wipeIfMarked(_ path: String) throws(FatalStoreError) {
-        guard Self.isMarked(path) else { return }
+        if Self.isMarked(path) { try Self.wipe(DataDirectory(path)) }
+    }
+
+    private static func wipe(_ directory: DataDirectory) throws(FatalStoreError) {
+        let path = directory.path
+        guard let archive = try Self.read(path) else { return }
+        // The marker may be only in the page cache (D2).
+        try directory.sync()
+        let target = "\(path)/\(archive)"
+        guard mkdir(target, 0o700) == 0 || errno == EEXIST else {
+            throw .systemCallFailed(.writeFile, path: target, errorNumber: errno)
+        }
         for name in Self.files {
-            guard unlink("\(path)/\(name)") == 0 || errno == ENOENT else {
-                throw .systemCallFailed(
-                    .createDirectory, path: "\(path)/\(name)", errorNumber: errno)
+            let file = "\(path)/\(name)"
+            let result = archive.isEmpty ? unlink(file) : rename(file, "\(target)/\(name)")
+            guard result == 0 || errno == ENOENT else {
+                throw .systemCallFailed(.moveFile, path: file, errorNumber: errno)
             }
         }
-        try DataDirectory.sync(path)
-        unlink("\(path)/\(Self.markerName)")
-        try DataDirectory.sync(path)
+        try DataDirectory.sync(target)
+        try directory.sync()
+        let marker = "\(path)/\(Self.markerName)"
+        _ = try FatalStoreError.attempt(.moveFile, marker) { try Errno.check(unlink(marker)) }
+        try directory.sync()
     }
 
     static func isMarked(_ path: String) -> Bool { access("\(path)/\(Self.markerName)", F_OK) == 0 }
 
-    /// Moves the agent's files into a new subdirectory, so that the next agent starts with no
-    /// state.
+    /// Returns the name in the marker, which is empty if the files are to be deleted.
+    private static func read(_ path: String) throws(FatalStoreError) -> String? {
+        guard Self.isMarked(path) else { return nil }
+        let marker = "\(path)/\(Self.markerName)"
+        return try FatalStoreError.attempt(.openDirectory, marker) {
+            String(
+                decoding: try FileDescriptor.withFile(marker) { try $0.read(upTo: 64) },
+                as: UTF8.self)
+        }
+    }
+
+    /// Moves the agent's files into a subdirectory, so that the next agent starts with no state.
     ///
     /// - Returns: The path of the subdirectory.
     /// - Throws: `.inUse` if an agent is running, or `.systemCallFailed`.
     package static func archiveFiles(_ path: String) throws(FatalStoreError) -> String {
-        let lock = try DataDirectory(path)
-        var template = Array("\(path)/old-XXXXXX".utf8CString)
-        guard mkdtemp(&template) != nil else {
-            throw .systemCallFailed(.writeFile, path: path, errorNumber: errno)
-        }
-        let target = String(
-            decoding: template.dropLast().map(UInt8.init(bitPattern:)), as: UTF8.self)
-        for name in Self.files {
-            guard rename("\(path)/\(name)", "\(target)/\(name)") == 0 || errno == ENOENT else {
-                throw .systemCallFailed(.moveFile, path: "\(path)/\(name)", errorNumber: errno)
-            }
-        }
-        try DataDirectory.sync(target)
-        try lock.sync()
-        return target
+        let directory = try DataDirectory(path)
+        let target = try Self.mark(path, keepsFiles: true)
+        try Self.wipe(directory)
+        return target ?? path
     }
 }

@@ -34,6 +34,9 @@ struct HostDiagnosisTests {
         #expect(diagnosis.problems.isEmpty && diagnosis.warnings.isEmpty)
         diagnosis.slowCommit = .init(duration: .milliseconds(2500), age: .zero, isLatest: true)
         #expect(diagnosis.problems.map(\.kind) == [.diskSlow] && diagnosis.warnings.isEmpty)
+        diagnosis.slowCommit?.age = .seconds(15)
+        #expect(diagnosis.problems.isEmpty && diagnosis.warnings.count == 1)
+        diagnosis.slowCommit?.age = .zero
         diagnosis.slowCommit?.isLatest = false
         #expect(diagnosis.problems.isEmpty && diagnosis.warnings.count == 1)
         diagnosis.slowCommit?.age = HostDiagnosis.reportingPeriod
@@ -63,6 +66,15 @@ struct HostDiagnosisTests {
         #expect(diagnosis.alertProblems.isEmpty)
         diagnosis.slowCommit = .init(duration: .seconds(2), age: .seconds(3600), isLatest: true)
         #expect(diagnosis.alertProblems.map(\.kind) == [.diskSlow])
+    }
+
+    @Test("A crash loop is only a warning once the agent has run for a minute")
+    func crashLoopPasses() throws {
+        var diagnosis = try self.diagnosis()
+        diagnosis.crashes = ["a", "b", "c"]
+        #expect(diagnosis.problems.map(\.kind) == [.agentCrashing])
+        diagnosis.uptime = .seconds(60)
+        #expect(diagnosis.problems.isEmpty && diagnosis.warnings.count == 1)
     }
 
     @Test("The crash history keeps reasons across restarts until an orderly exit")
