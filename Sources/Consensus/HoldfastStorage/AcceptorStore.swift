@@ -79,7 +79,7 @@ package final class AcceptorStore {
         guard !file.isLogMissing || adopting else { throw .logMissing(directory: path) }
         if file.isNew {
             let acceptor = try freshIdentity()
-            try file.create { () throws(FatalStoreError) in
+            try file.create(canShrink: true) { () throws(FatalStoreError) in
                 try Self.createTables(in: database, host: host, acceptor: acceptor)
             }
         }

@@ -80,6 +80,8 @@ extension StorageTests {
             self.expectCorruption()
             try Data([1, 2]).write(to: URL(filePath: self.path))
             self.expectCorruption()
+            try FileManager.default.removeItem(atPath: self.path)
+            self.expectCorruption()
         }
 
         private func expectCorruption() {

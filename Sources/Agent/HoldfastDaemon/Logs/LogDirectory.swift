@@ -5,7 +5,8 @@ import SystemPackage
 /// Creates the directory for job logs and checks that it is writable.
 enum LogDirectory {
     static func create(_ path: String) throws(LogDirectoryFailure) {
-        if mkdir(path, 0o750) == 0 || errno == EEXIST {
+        // On a frozen file system, mkdir(2) would block even if the directory exists.
+        if access(path, F_OK) == 0 || mkdir(path, 0o750) == 0 || errno == EEXIST {
             guard access(path, W_OK | X_OK) == 0 else {
                 throw LogDirectoryFailure(path: path, errorNumber: errno)
             }

@@ -23,8 +23,13 @@ enum QuorumLossAdvice {
         guard let newest = status.recoverySources.first?.host.text else {
             return DataDirectoryAdvice.restoreSteps(for: status.configuration?.name ?? "")
         }
-        return advice?.adoptionSteps(on: newest, without: status.peers.map(\.host.text))
-            ?? DataDirectoryAdvice.adoptionReferral(to: newest)
+        guard let advice, case .amnesic(let amnesia) = status.votingState else {
+            return DataDirectoryAdvice.adoptionReferral(to: newest)
+        }
+        return advice.adoptionSteps(
+            without: status.peers.map(\.host.text),
+            lostWrites: amnesia.peerWatermark
+                - min(amnesia.peerWatermark, amnesia.storedCommitNumber))
     }
 
     /// Returns the hint for a command that needs a quorum, or `nil` if there is a quorum or no

@@ -86,7 +86,7 @@ struct DataDirectoryAdvice: Sendable {
                 "if the original will never run again and no host has joined since, run "
                     + "'\(self.command("--adopt-data"))'",
                 "to use a cloned machine as a new host, \(self.resetStep)",
-            ]
+            ] + self.rejoinSteps(host, when: "if other hosts have joined since, ")
         }
         let adopt = self.command("--adopt-data --lost \(others.joined(separator: ","))")
         return ["use the original directory if it still exists"]
@@ -110,15 +110,16 @@ struct DataDirectoryAdvice: Sendable {
 
     /// Returns the steps for a cluster in which every reachable copy has lost writes.
     ///
-    /// `host` has the newest copy, and `others` are all other members.
-    func adoptionSteps(on host: String, without others: [String]) -> String {
+    /// `others` are all other members, and `lostWrites` is the number that this host lacks.
+    func adoptionSteps(without others: [String], lostWrites: UInt64) -> String {
         let lost = others.isEmpty ? "" : " --lost " + others.joined(separator: ",")
-        guard host == self.configuration.name.text else { return Self.adoptionReferral(to: host) }
         return
-            "continue with this host's copy, which lacks the latest writes: stop the guard and the "
-            + "agent on every host, and run '\(self.command("--adopt-data" + lost))' here. Then "
-            + "\(Self.startStep). On each other host, run holdfastd with --reset-data, start it, and "
-            + "join it again. Restore a backup instead only if it is newer"
+            "continue with one remaining copy. This one lacks its last \(lostWrites) writes; compare "
+            + "'holdfast status' on each host, and choose the one that lacks the fewest. Stop the "
+            + "guard and the agent on every host. Only if you chose this one, run "
+            + "'\(self.command("--adopt-data" + lost))' here, \(Self.startStep), and wait for the "
+            + "quorum. On each other host, run holdfastd with --reset-data, start it, and join it "
+            + "again. Restore a backup instead only if it is newer"
     }
 
     /// Returns the advice to get `adoptionSteps` from the host that knows its own paths.

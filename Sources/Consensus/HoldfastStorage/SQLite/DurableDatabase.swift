@@ -67,7 +67,10 @@ final class DurableDatabase {
         }
         let file = try CommitWatermarkFile(path: path.dropLast("db".count) + "mark")
         var mark = file.read() ?? Watermark(isWriting: true)
-        if size == 0 { mark = Watermark(commitNumber: mark.commitNumber, isWriting: true) }
+        guard size > 0 || mark.position.frames == 0 else {
+            throw .corrupt(
+                path: path, detail: "the file is missing, but its watermark shows commits")
+        }
         let hasLostCommits = try Self.recover(path, &mark, file)
         let connection = try SQLiteConnection(at: path, keeping: directory)
         let isNew = try Self.isEmpty(connection, format)
@@ -160,10 +163,12 @@ final class DurableDatabase {
     }
 
     /// Formats a new database, in one transaction with the statements of `body`.
-    func create(_ body: () throws(FatalStoreError) -> Void) throws(FatalStoreError) {
+    func create(canShrink: Bool = false, _ body: () throws(FatalStoreError) -> Void)
+        throws(FatalStoreError)
+    {
         try self.watermarkFile.beginWrite()
         // This setting takes effect only on an empty database.
-        try self.connection.run("PRAGMA auto_vacuum = INCREMENTAL")
+        if canShrink { try self.connection.run("PRAGMA auto_vacuum = INCREMENTAL") }
         try self.connection.configure()
         try self.transaction { () throws(FatalStoreError) in
             try body()

@@ -295,7 +295,9 @@ extension EndToEndTests {
                     texts() == [[old], [old], [old]]
                 }
                 host.killAgent()
-                for suffix in ["", "-wal"] { unlink("\(host.dataPath)/sequences.db\(suffix)") }
+                for suffix in ["db", "db-wal", "mark"] {
+                    unlink("\(host.dataPath)/sequences.\(suffix)")
+                }
                 try host.startAgent()
                 try cluster.waitUntilServing()
                 let new = "\(try host.api.send(EndpointRequest(.hostNumber, workers.text)).number)"
