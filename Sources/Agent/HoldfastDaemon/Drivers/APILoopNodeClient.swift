@@ -108,6 +108,7 @@ package final class APILoopNodeClient {
     ///   - health: The initial health of the node.
     ///   - commands: The mailbox of the lease loop.
     ///   - logs: The collector of job output.
+    ///   - dataLoop: The loop that may block on the data directory, by default the log loop.
     ///   - logger: The logger for cluster events.
     ///   - loop: The API loop.
     package init(
