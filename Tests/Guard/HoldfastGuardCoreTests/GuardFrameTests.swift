@@ -109,7 +109,14 @@ struct GuardFrameTests {
         for count in 0..<frame.count {
             var decoder = GuardReportDecoder()
             let decoded = try? decoder.receive(Array(frame[..<count]))
-            #expect(decoded == nil, "cut to \(count)")
+            // Without its trailing field, a hello is exactly that of an earlier guard.
+            if case .hello(var earlier) = report, earlier.cgroupFailure.take() != nil,
+                try GuardFrame.encode(.hello(earlier))[0].count == count
+            {
+                #expect(decoded == .hello(earlier))
+            } else {
+                #expect(decoded == nil, "cut to \(count)")
+            }
         }
     }
 
