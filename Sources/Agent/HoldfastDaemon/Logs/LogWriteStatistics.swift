@@ -11,7 +11,7 @@ package final class LogWriteStatistics: Sendable {
 
     /// The number of file operations that have returned.
     let progress = Atomic(0)
-    /// Whether the directory has been stalled for so long that new data is dropped.
+    /// Whether the directory has been stalled for ten seconds, so that new data is dropped.
     let isDropping = Atomic(false)
     private let loss = Mutex<Loss?>(nil)
 

@@ -107,7 +107,7 @@ package struct NodeStatus: Hashable, Sendable {
     package var cgroupFailure: String?
     package var isFenced: Bool
     package var isDiskStalled: Bool
-    /// Whether a directory has been stalled for so long that work is placed elsewhere (D6).
+    /// Whether a directory has been stalled for eight seconds, so that work is placed elsewhere (D6).
     package var hasFailedDisk = false
     /// The number of local runs that are executing or frozen.
     package var runCount: Int

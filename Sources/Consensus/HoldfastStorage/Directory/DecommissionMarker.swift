@@ -5,7 +5,7 @@ internal import SystemPackage
 /// Marks a data directory, so that the next agent deletes its files or sets them aside.
 ///
 /// The marker is durable before any file is touched, and names the subdirectory that gets the files.
-/// Whoever finds it finishes the same change.
+/// The next agent or `--reset-data` finishes an interrupted change.
 package enum DecommissionMarker {
     private static let markerName = "left"
     /// The agent's files in deletion order, excluding the lock file.
