@@ -150,7 +150,7 @@ final class AdvertisedAddressManager {
         self.node.advertise(address)
     }
 
-    /// Writes the address book on the log loop.
+    /// Writes the address book on the data loop.
     ///
     /// The periodic check retries a failed write.
     private func save() {

@@ -23,7 +23,7 @@ package struct HostInfo: Sendable {
     /// The driver of the external store, if the host configuration names one.
     var store: StoreDriver?
     var crashHistory: CrashHistory?
-    /// The steps that discard the data directory and add this host to its cluster again.
+    /// The source of the hints for a data directory that is damaged or outdated.
     var advice: DataDirectoryAdvice?
     var sequences: IDSequenceAllocatorClient?
     /// This host's key and its TLS settings for peer connections, or `nil` if they are not set up.
