@@ -20,24 +20,11 @@ static int open_entry(int proc, pid_t number, const char *name) {
     return fd < 0 ? -errno : fd;
 }
 
-/* Returns whether a process sleeps in the kernel function that waits for a vfork(2) child. */
-static bool is_in_clone(int proc, pid_t number) {
-    char text[64];
-    int fd = open_entry(proc, number, "wchan");
-    if (fd < 0) return false;
-    ssize_t size = holdfast_read_start(fd, text, sizeof text - 1);
-    close(fd);
-    if (size <= 0) return false;
-    text[size] = 0;
-    return strstr(text, "kernel_clone") != NULL || strstr(text, "vfork") != NULL
-        || strstr(text, "_do_fork") != NULL;
-}
-
 struct status {
     struct holdfast_process *process;
     pid_t leader;
     int threads;
-    unsigned long long pending;
+    unsigned long long pending, size;
 };
 
 static void parse_line(char *line, struct status *status) {
@@ -51,7 +38,7 @@ static void parse_line(char *line, struct status *status) {
     else if (strcmp(line, "PPid") == 0) process->parent = atoi(value);
     else if (strcmp(line, "Uid") == 0) process->user = (uid_t)strtoul(value, NULL, 10);
     else if (strcmp(line, "NSpid") == 0) process->is_nested = strchr(value, '\t') != NULL;
-    else if (strcmp(line, "VmSize") == 0) process->has_memory = true;
+    else if (strcmp(line, "VmSize") == 0) process->has_memory = true, status->size = atoll(value);
     else if (strcmp(line, "Threads") == 0) status->threads = atoi(value);
     else if (strcmp(line, "SigPnd") == 0 || strcmp(line, "ShdPnd") == 0) {
         status->pending |= strtoull(value, NULL, 16);
@@ -120,6 +107,36 @@ static void adopt_live_thread(int proc, struct holdfast_process *process) {
     close(tasks);
 }
 
+/* Reads the start of /proc/PID/NAME as a string, which is empty after an error. */
+static void read_entry(int proc, pid_t number, const char *name, char *text, size_t size) {
+    int fd = open_entry(proc, number, name);
+    ssize_t count = fd < 0 ? 0 : holdfast_read_start(fd, text, size - 1);
+    if (fd >= 0) close(fd);
+    text[count < 0 ? 0 : count] = 0;
+}
+
+/* Returns whether a process in state D waits for a vfork(2) child, and has no running thread. */
+static bool waits_for_child(int proc, const struct status *status) {
+    char text[4096], name[40];
+    pid_t number = status->process->thread;
+    /* The other threads stop only after the sleeping one has taken the signal. */
+    bool is_stopping = status->pending & 1ULL << (SIGSTOP - 1);
+    if (is_stopping && status->threads > 1) return false;
+    read_entry(proc, number, "wchan", text, sizeof text);
+    if (strlen(text) > 1) {
+        return strstr(text, "kernel_clone") || strstr(text, "vfork") || strstr(text, "_do_fork");
+    }
+    if (!is_stopping) return false;
+    /* Without CAP_SYS_PTRACE, `wchan` is hidden. The newest child would share the memory. */
+    snprintf(name, sizeof name, "task/%d/children", number);
+    read_entry(proc, number, name, text, sizeof text);
+    pid_t newest = 0;
+    char *rest = text;
+    for (long each; (each = strtol(rest, &rest, 10)) > 0;) newest = (pid_t)each;
+    struct status child = {.process = &(struct holdfast_process){0}};
+    return read_status(proc, newest, &child) == 0 && child.size == status->size;
+}
+
 static int read_process(int proc, pid_t number, struct holdfast_process *process) {
     struct status status = {.process = process};
     int result = read_status(proc, number, &status);
@@ -129,7 +146,7 @@ static int read_process(int proc, pid_t number, struct holdfast_process *process
     /* Reject thread IDs, which also have a directory in /proc, although it is not listed. */
     if (status.leader != number || process->group < 0 || process->session < 0) return -ESRCH;
     if (process->state == 'Z' && status.threads > 1) adopt_live_thread(proc, process);
-    process->waits_for_child = process->state == 'D' && is_in_clone(proc, process->thread);
+    process->waits_for_child = process->state == 'D' && waits_for_child(proc, &status);
     return 0;
 }
 

@@ -172,6 +172,33 @@ struct GuardSmokeTests: GuardSuite {
     }
 
     @Test(
+        "G3: A process that waits in vfork(2) is frozen, unless another of its threads runs",
+        arguments: [0, 1])
+    func vforkParentIsFrozen(otherThreadCount: Int) throws {
+        try self.withGuard(.subreaper) { _, agent in
+            // With CLONE_VFORK, the parent waits for as long as its child lives.
+            let program = """
+                import ctypes, threading, time
+                libc, stack = ctypes.CDLL(None), ctypes.create_string_buffer(65536)
+                for _ in range(\(otherThreadCount)): threading.Thread(target=time.sleep, args=[60]).start()
+                top = ctypes.c_void_p(ctypes.addressof(stack) + 65520)
+                libc.clone(libc.system, top, 0x4111, b"echo on; sleep 60")
+                """
+            let spec = LaunchSpecs.shell("a", "exec /usr/bin/python3 -c '\(program)'")
+            _ = try Self.launchWithShortLease(
+                spec, by: agent, hard: .milliseconds(100),
+                wakeUpDelay: .seconds(otherThreadCount == 0 ? 10 : 2))
+            try agent.wait { report in report == .fenced(epoch: 1) }
+            guard otherThreadCount == 0 else {
+                return #expect(try agent.waitForExit(of: spec.name).cause == .fenced)
+            }
+            #expect(throws: (any Error).self) {
+                try agent.waitForExit(of: spec.name, within: .milliseconds(100))
+            }
+        }
+    }
+
+    @Test(
         "G3: A run with the action `kill` or `stop` is dead soon after the deadline", .timed,
         arguments: containmentClasses, [LeaseDeadlinePolicy.kill, .stop])
     func runIsKilledAtDeadline(_ containment: Containment, _ action: LeaseDeadlinePolicy) throws {
