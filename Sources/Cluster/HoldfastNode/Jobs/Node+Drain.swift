@@ -87,7 +87,7 @@ extension Node {
     /// and another host can run it.
     mutating func handOverIfNeeded(_ key: Key, _ record: KeyRecord) {
         if self.session.isEvacuating, record.isMovable, self.mayLaunch, self.runs.isRunning(key),
-            self.hasHealthyAlternative(for: record),
+            self.healthyAlternatives.contains(where: record.fits),
             self.checkDependencies(of: key, record, retry: .reconcile(key))?.isEmpty == true
         {
             return self.runs.handOver(key, &self.outbox)

@@ -38,23 +38,29 @@ extension Node {
 
     /// Returns whether the end of the lease would stop work that no other host can take.
     private func hasStrandedWork(isReported: Bool) -> Bool {
-        guard isReported, self.hasHealthyAlternative(for: nil) else {
+        let hosts = self.healthyAlternatives
+        guard isReported, !hosts.isEmpty else {
             return self.runs.liveCount > 0 || self.locks.attempts.count > 0
         }
         return self.runs.liveKeys.contains { key in
             guard let record = self.learner.keys[key]?.record else { return false }
-            return !self.hasHealthyAlternative(for: record)
+            return !hosts.contains(where: record.fits)
                 || record.isMovable && self.isVoter && !self.unmetDependencies(of: record).isEmpty
         }
     }
 
-    /// Returns whether another host with working disks would run a job, or any job for `nil`.
-    func hasHealthyAlternative(for record: KeyRecord?) -> Bool {
-        let placement = record?.job?.spec.placement ?? Placement()
-        return self.candidates.contains {
-            $0.host != self.settings.host && !$0.hasFailedDisk
-                && PlacementOrder.isEligible($0, placement)
-                && record?.hostFailures.avoids($0.host) != true && self.isUp($0.host)
+    /// The other hosts that take work, and whose disks respond.
+    var healthyAlternatives: [PlacementOrder.Candidate] {
+        self.candidates.filter {
+            $0.host != self.settings.host && !$0.hasFailedDisk && self.isUp($0.host)
         }
+    }
+}
+
+extension KeyRecord {
+    /// Returns whether a host is eligible for this job, and the job does not keep failing there.
+    func fits(_ host: PlacementOrder.Candidate) -> Bool {
+        PlacementOrder.isEligible(host, self.job?.spec.placement ?? Placement())
+            && !self.hostFailures.avoids(host.host)
     }
 }
