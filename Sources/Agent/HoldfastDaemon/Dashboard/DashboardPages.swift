@@ -189,6 +189,7 @@ final class DashboardPages {
                 $0.events(request.visible(recent), older: older > 1 ? older : nil)
             }
         }
+        if let failure = self.node.logs.stallFailure { throw failure }
         let user = request.api.peer.quotaID
         guard self.archiveSearchers.insert(user).inserted else {
             throw APIFailure(

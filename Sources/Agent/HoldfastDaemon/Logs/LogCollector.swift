@@ -1,4 +1,5 @@
 import Glibc
+import HoldfastAPI
 package import HoldfastCore
 package import HoldfastGuardCore
 package import HoldfastLinux
@@ -166,6 +167,15 @@ package final class LogCollector: Sendable {
                 if dropped > 0 { self.loop.execute { self.markGap(of: name, adding: dropped) } }
             }
         }
+    }
+
+    /// The error for a reader, if the directory has not responded for 10 s.
+    var stallFailure: APIFailure? {
+        guard self.statistics.isDropping.load(ordering: .relaxed) else { return nil }
+        return APIFailure(
+            status: 503, summary: "cannot read \(self.directory)",
+            why: "the disk of \(self.directory) does not respond",
+            next: "check the disk and the kernel log", exit: .unavailable)
     }
 
     /// Writes a line about lost output into a log, as soon as that is possible.

@@ -79,6 +79,10 @@ package final class LogRelay {
     ) -> LogReadHandle {
         let bound = NIOLoopBound(subscriber, eventLoop: self.loop)
         let loop = self.loop
+        if let failure = self.logs.stallFailure {
+            loop.execute { bound.value(.ended(failure)) }
+            return LogReadHandle(didConsume: { _ in }, cancel: {})
+        }
         subscriber(.opened)
         return self.logs.read(
             key, start, filter, follow: follow, windowBytes: LogRelayMessage.windowBytes

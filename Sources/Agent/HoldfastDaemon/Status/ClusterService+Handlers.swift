@@ -49,6 +49,7 @@ extension ClusterService {
         }
         router.handle(.listHosts) { self.hosts($0.reply) }
         router.handle(.listEvents) { request in
+            if let failure = self.node.logs.stallFailure { throw failure }
             var query = EventQuery(key: request[.eventKey], from: request[.eventsFrom])
             query.count = request[.eventCount] ?? query.count
             query.before = request[.beforeIndex]

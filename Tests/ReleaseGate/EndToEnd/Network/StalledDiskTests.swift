@@ -104,6 +104,10 @@ extension EndToEndTests.NetworkTests {
                 MonotonicClock.sleep(Network.leaseSeconds * 2)
                 try cluster.expectCommand(": >\(beat)")
                 try cluster.retryUntilSuccess("test $(wc -l <\(beat)) -gt 20")
+                for command in ["logs pinned", "events"] {
+                    try cluster.retryUntilSuccess(
+                        "holdfast \(command) 2>&1 | grep -q 'does not respond'", at: host)
+                }
                 logs.resume()
                 host.disk?.resume()
                 try cluster.retryUntilSuccess("holdfast status", at: host)
