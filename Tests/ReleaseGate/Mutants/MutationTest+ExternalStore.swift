@@ -31,8 +31,8 @@ extension MutationTest {
         Self.onStore(.stores, .v7WatermarkIsStored, violates: [.lossIsNoticed]),
         Self.onStore(.stores, .v7HostsReportCommits, violates: [.lossIsNoticed]),
         Self.onStore(.recovery, .v10UploadIsMarked, violates: Self.lostRowInvariants),
-        Self.onStore(.stores, .v11TimeoutExceedsSlowCommit, violates: [.slowStoreIsHarmless]),
-        Self.onStore(.stores, .v12PromisesAreRequested, violates: [.outageIsHarmless]),
+        Self.onStore(.stores, .v11TimeoutExceedsSlowCommit, violates: [.storeIsHarmless]),
+        Self.onStore(.stores, .v12PromisesAreRequested, violates: [.storeIsHarmless]),
         Self.onStore(.outages, .v12PromiseFollowsHeartbeat, violates: [.leaseIsCovered]),
         Self.onStore(.outages, .v12EveryStandbyPromises, violates: [.leaseIsCovered]),
         Self.onStore(.outages, .v12AddedStandbyCounts, violates: [.leaseIsCovered]),
@@ -41,7 +41,7 @@ extension MutationTest {
         Self.onStore(.outages, .v12QuarantineFollowsPromise, violates: [.leaseIsCovered]),
         Self.rollBackSuccessor(.v12RolledBackDiskDoesNotPromise, hasWorker: false),
         Self.rollBackSuccessor(.v12RestartedStandbyAsksMembers, hasWorker: true),
-        Self.onStore(.stores, .v13LossIsRepaired, violates: [.outageIsHarmless]),
+        Self.onStore(.stores, .v13LossIsRepaired, violates: [.storeIsHarmless]),
         MutationTest(
             .v13StandbysConfirm, .scenario("the store loses a change while a standby hangs"),
             violates: [.lossIsNoticed], maxSeeds: 1

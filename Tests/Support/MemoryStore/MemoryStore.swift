@@ -14,12 +14,20 @@ package struct MemoryStore: Sendable {
         }
     }
 
-    package private(set) var head: [UInt8]?
+    package var head: [UInt8]?
     private var rows = SortedMap<Key, [UInt8]>()
 
     package init() {}
 
-    package subscript(key: [UInt8]) -> [UInt8]? { self.rows[Key(bytes: key)] }
+    /// The value of a row, which a restore sets without a commit.
+    package subscript(key: [UInt8]) -> [UInt8]? {
+        get { self.rows[Key(bytes: key)] }
+        set { self.rows[Key(bytes: key)] = newValue }
+    }
+
+    package var allRows: [StoreRow] {
+        self.rows.map { StoreRow(key: $0.key.bytes, value: $0.value) }
+    }
 
     /// Performs a call.
     ///

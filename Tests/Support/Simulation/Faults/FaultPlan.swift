@@ -134,7 +134,7 @@ package struct FaultPlan: Equatable, Sendable {
     package var storeCuts = 0.0
     /// The number of times per minute that the external store is down for all hosts.
     package var storeOutages = 0.0
-    /// The number of times per minute that the store's commits slow down to as much as T/5.
+    /// The number of times per minute that the store's commits slow down to as much as 2T.
     package var slowStores = 0.0
     /// The number of times per minute that the store refuses new connections, and keeps the open ones.
     package var refusedConnections = 0.0
@@ -142,8 +142,8 @@ package struct FaultPlan: Equatable, Sendable {
     ///
     /// It must not be combined with faults that keep a host from reporting what it knows.
     package var laggingPromotions = 0.0
-    /// The number of times per minute that the store stops or is read-only, with no other fault.
-    package var harmlessOutages = 0.0
+    /// The number of times per minute that the store is slow, away or restored, with no other fault.
+    package var storeEpisodes = 0.0
     /// The number of times per minute that the last host gains or loses the engine.
     package var standbyChanges = 0.0
     package var maximumOutageDuration = Duration.seconds(10)

@@ -126,8 +126,7 @@ package enum FaultProfile: String, CaseIterable, Sendable {
 
     private static func stores(_ seed: UInt64) -> SimulationSettings {
         var settings = Self.short(seed, keys: 3) { plan in
-            (plan.slowStores, plan.laggingPromotions, plan.backups) = (10, 10, 20)
-            plan.harmlessOutages = 8
+            (plan.storeEpisodes, plan.laggingPromotions, plan.backups) = (30, 10, 20)
             (plan.requests, plan.lockRequests) = (8, 1)
             (plan.spontaneousExits, plan.maximumLifetime) = (0.3, .seconds(4))
         }

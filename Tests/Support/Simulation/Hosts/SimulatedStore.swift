@@ -1,11 +1,34 @@
 import HoldfastCore
+import HoldfastEngine
 import HoldfastNode
 import HoldfastPaxos
 import MemoryStore
 
 /// The simulated external store, with the earlier states that stale reads and restores return.
 struct SimulatedStore: Sendable {
+    /// A fault of the store in a cluster that has no other (I32).
+    struct Episode: Sendable {
+        var until: VirtualTime
+        /// The numbers of freezes and takeovers that must not be exceeded.
+        var freezes: Int
+        var takeovers = Int.max
+    }
+
+    /// A period in which commits are slow, and reads are not.
+    struct Slowness: Sendable {
+        var commitTime = Duration.zero
+        var until = VirtualTime.zero
+        /// Whether a commit is visible at once, and only its response is late.
+        var isVisible = false
+        /// The probability that a commit is affected.
+        var share = 1.0
+    }
+
     var current = MemoryStore()
+    /// The parts of a restore that have not arrived, in order of time.
+    ///
+    /// The head has the empty key.
+    var arrivingRows: [(time: VirtualTime, row: StoreRow)] = []
     /// Recent states and a sample of older ones, oldest first.
     private(set) var earlierStates: [MemoryStore] = []
     /// A counter that changes when the store is restored, which drops the calls in flight.
@@ -17,10 +40,8 @@ struct SimulatedStore: Sendable {
     /// For each host with an open connection, the incarnation of its agent.
     var connections: [Int: UInt64] = [:]
     var refusesConnectionsUntil = VirtualTime.zero
-    /// The time that each commit takes until `until`.
-    var slowness = (commitTime: Duration.zero, until: VirtualTime.zero)
-    /// The number of freezes and takeovers at the start of a slow period that must cause none (I32).
-    var disruptionsBeforeSlowness: Int?
+    var slowness = Slowness()
+    var episode: Episode?
     /// The cluster whose acknowledged changes the store has lost (I31).
     var damagedCluster: ClusterID?
     /// The nonce of the last voter before the latest loss, which alone may repair it (V13).
@@ -44,8 +65,6 @@ struct SimulatedStore: Sendable {
     var isLastHostWorker = false
     /// The time until which reads succeed and commits fail.
     var readOnlyUntil = VirtualTime.zero
-    /// The number of freezes at the start of an outage that must cause none, and its end (I33).
-    var harmlessOutage: (freezes: Int, until: VirtualTime)?
 
     var head: StoreHead? { self.current.head.flatMap { try? StoreHead(bytes: $0) } }
 

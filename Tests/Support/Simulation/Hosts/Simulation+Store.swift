@@ -15,6 +15,7 @@ extension Simulation {
         let incarnation: UInt64
         let generation: Int
         let sent: VirtualTime
+        var responseDelay = Duration.zero
     }
 
     var hasExternalStore: Bool { self.settings.engine != .builtin }
@@ -32,7 +33,7 @@ extension Simulation {
     // MARK: Calls
 
     mutating func callStore(_ request: StoreRequest, from host: Int) {
-        let call = StoreCallInFlight(
+        var call = StoreCallInFlight(
             request: request, host: host, incarnation: self.hosts[host].agentIncarnation,
             generation: self.store.generation, sent: self.now)
         if request.reconnects || self.store.connections[host] != call.incarnation {
@@ -42,8 +43,15 @@ extension Simulation {
             self.store.connections[host] = call.incarnation
         }
         var delay = self.drawStoreDelay()
-        if case .commit = request.call, self.now < self.store.slowness.until {
-            delay += self.store.slowness.commitTime
+        let slowness = self.store.slowness
+        if case .commit = request.call, self.now < slowness.until,
+            self.random.chance(slowness.share)
+        {
+            if slowness.isVisible {
+                call.responseDelay = slowness.commitTime
+            } else {
+                delay += slowness.commitTime
+            }
         }
         if self.drawsStoreFault(self.plan.lateCommits) {
             self.statistics.lateCommits += 1
@@ -55,6 +63,7 @@ extension Simulation {
     }
 
     mutating func performStoreCall(_ call: StoreCallInFlight) {
+        self.continueStoreRestore()
         let deadline = call.sent + call.request.timeout
         let isAwaited = self.now < deadline
         var downUntil = self.store.downUntil
@@ -72,7 +81,7 @@ extension Simulation {
             return
         }
         guard let response = self.storeResponse(to: call), isAwaited else { return }
-        let arrival = self.now + self.drawStoreDelay()
+        let arrival = self.now + call.responseDelay + self.drawStoreDelay()
         guard arrival < deadline, !self.drawsStoreFault(self.plan.lostResponses) else {
             self.statistics.lostResponses += 1
             return self.failStoreCall(call)
@@ -168,7 +177,7 @@ extension Simulation {
         if previous?.state == .diverged, previous?.nonce == head.nonce {
             self.statistics.repairs += 1
             (self.store.damagedCluster, self.store.isRepaired) = (nil, true)
-            puts = (try? self.store.current.perform(.list(after: [], limit: .max)))?.rows ?? []
+            puts = self.store.current.allRows
         }
         if head.cluster == self.store.damagedCluster {
             self.checker.fail(.lossIsNoticed, "\(self.names[host]) commits after a loss of changes")
@@ -299,9 +308,7 @@ extension Simulation {
             self.log(nil, "store", "refuses new connections for \(duration)")
             self.store.refusesConnectionsUntil = self.now + duration
         }
-        guard host == 0 else { return }
-        self.stepSlowStore()
-        self.stepHarmlessOutage()
+        if host == 0 { self.stepStoreEpisode() }
     }
 
     /// Stops the store for all hosts.
@@ -311,52 +318,105 @@ extension Simulation {
         self.store.downUntil = self.now + duration
     }
 
-    /// Starts an outage in a cluster without other faults, or checks the current one (I33).
-    private mutating func stepHarmlessOutage() {
+    /// Starts a fault of the store in a cluster without other faults, or checks the current one (I32).
+    private mutating func stepStoreEpisode() {
         let lease = self.settings.lease.leaseDuration
-        if let (freezes, until) = self.store.harmlessOutage {
-            if self.statistics.freezes > freezes {
-                self.checker.fail(.outageIsHarmless, "a job froze")
-            }
-            guard self.now > until + lease * 2 else { return }
-            if self.store.damagedCluster == self.store.head?.cluster {
-                self.checker.fail(.outageIsHarmless, "the store was not repaired")
-            }
-            self.store.harmlessOutage = nil
-            return
+        if let episode = self.store.episode { return self.check(episode) }
+        if self.now > self.store.slowness.until + lease, self.occurs(self.plan.slowStores) {
+            self.slowDownStore(for: self.random.between(lease, lease * 4))
         }
-        guard self.plan.harmlessOutages > 0, self.isSettled, self.occurs(self.plan.harmlessOutages)
+        guard self.plan.storeEpisodes > 0, self.isSettled, self.occurs(self.plan.storeEpisodes)
         else { return }
-        let duration = self.random.duration(upTo: lease * 4)
-        self.store.harmlessOutage = (self.statistics.freezes, self.now + duration)
-        guard self.random.chance(0.3) else { return self.stopStore(for: duration) }
-        self.log(nil, "store", "is read-only for \(duration)")
-        self.store.readOnlyUntil = self.now + duration
+        let duration = self.random.between(lease / 3, lease * 4)
+        self.store.episode = .init(until: self.now + duration, freezes: self.statistics.freezes)
+        switch self.random.below(8) {
+        case 0: self.stopStore(for: duration)
+        case 1:
+            self.log(nil, "store", "is read-only for \(duration)")
+            self.store.readOnlyUntil = self.now + duration
+        case 2, 3:
+            self.slowDownStore(for: duration)
+            self.store.episode?.takeovers = self.statistics.takeovers
+        case 4:
+            self.slowDownStore(for: duration)
+            self.store.slowness.share = 0.6
+        default: self.startStoreRestore(taking: duration / 2)
+        }
     }
 
-    /// Starts a period of slow commits, or checks the current one (I32).
-    private mutating func stepSlowStore() {
+    private mutating func check(_ episode: SimulatedStore.Episode) {
         let lease = self.settings.lease.leaseDuration
-        let disruptions = self.statistics.freezes + self.statistics.takeovers
-        if let before = self.store.disruptionsBeforeSlowness, disruptions > before {
-            self.checker.fail(.slowStoreIsHarmless, "a job froze, or the voter changed")
+        if self.statistics.freezes > episode.freezes {
+            self.checker.fail(.storeIsHarmless, "a job froze")
         }
-        guard self.now > self.store.slowness.until + lease else { return }
-        self.store.disruptionsBeforeSlowness = nil
-        // The profile with lagging promotions has no other cause of a disruption.
-        let isChecked = self.plan.laggingPromotions > 0
-        guard !isChecked || self.isSettled, self.occurs(self.plan.slowStores) else { return }
-        let commitTime = self.random.chance(0.5) ? lease / 5 : self.random.duration(upTo: lease / 5)
-        self.log(nil, "store", "commits in \(commitTime)")
-        let duration = self.random.between(lease, lease * 4)
-        self.store.slowness = (commitTime, self.now + duration)
-        if isChecked { self.store.disruptionsBeforeSlowness = disruptions }
+        if self.now < episode.until, self.statistics.takeovers > episode.takeovers {
+            self.checker.fail(.storeIsHarmless, "a standby that is no faster replaced the voter")
+        }
+        guard self.now > episode.until + lease * 2 else { return }
+        if self.store.head?.state == .serving, self.store.damagedCluster != self.store.head?.cluster
+        {
+            self.store.episode = nil
+        } else if self.now > episode.until + lease * 6 {
+            self.checker.fail(.storeIsHarmless, "the store was not repaired")
+        }
+    }
+
+    private mutating func slowDownStore(for duration: Duration) {
+        let lease = self.settings.lease.leaseDuration
+        let limit = self.random.pick([lease / 5, lease / 2, lease * 2])
+        self.store.slowness = .init(
+            commitTime: self.random.chance(0.3) ? lease / 5 : self.random.duration(upTo: limit),
+            until: self.now + duration, isVisible: self.random.chance(0.5))
+        let slowness = self.store.slowness
+        self.log(nil, "store", "is slow: \(slowness)")
+    }
+
+    /// Restores a current or an older copy, table by table or row by row, and usually empties the store first.
+    private mutating func startStoreRestore(taking duration: Duration) {
+        let head = self.store.head
+        let older = self.store.earlierStates.filter {
+            $0.head.flatMap { try? StoreHead(bytes: $0) }?.state == .serving
+        }
+        let isCurrent = older.isEmpty || self.random.chance(0.5)
+        let copy = isCurrent ? self.store.current : self.random.pick(older)
+        let (isByRow, isEmptied) = (self.random.chance(0.5), self.random.chance(0.8))
+        self.log(
+            nil, "store", "gets \(isCurrent ? "a current" : "an older") copy within \(duration)")
+        let start = self.now + self.settings.lease.heartbeatInterval
+        let tableTime = start + self.random.duration(upTo: duration)
+        let parts = (copy.allRows + [StoreRow(key: [], value: copy.head ?? [])]).map {
+            (
+                isByRow || $0.key.isEmpty
+                    ? start + self.random.duration(upTo: duration) : tableTime, $0
+            )
+        }
+        self.store.arrivingRows = parts.sorted { $0.0 < $1.0 }
+        self.restoreStore(isEmptied ? MemoryStore() : self.store.current)
+        guard isCurrent, isEmptied, self.random.chance(0.4),
+            let voter = self.names.firstIndex(where: { $0 == head?.voter.host })
+        else { return }
+        // Some host loads the rows while they arrive.
+        guard self.random.chance(0.5) else { return self.cutFromStore(voter, for: duration * 2) }
+        self.store.episode?.freezes = .max
+        self.killAgent(voter)
+        self.restartAgent(voter, after: self.random.duration(upTo: duration))
+    }
+
+    private mutating func continueStoreRestore() {
+        while let (time, row) = self.store.arrivingRows.first, time <= self.now {
+            self.store.arrivingRows.removeFirst()
+            if row.key.isEmpty {
+                self.log(nil, "store", "gets the head of the copy")
+                self.store.current.head = row.value
+            } else {
+                self.store.current[row.key] = row.value
+            }
+        }
     }
 
     /// Whether every host has had time to return since the last recovery, slow period or outage.
     private var isSettled: Bool {
-        !self.recovery.isBusy && self.store.disruptionsBeforeSlowness == nil
-            && self.store.harmlessOutage == nil
+        !self.recovery.isBusy && self.store.episode == nil
             && self.now - self.recovery.since > self.settings.lease.leaseDuration * 3
             && self.originalHosts.allSatisfy(self.isMember)
     }
@@ -379,9 +439,10 @@ extension Simulation {
         self.restoreStore(replica)
         self.store.damagedCluster = head.cluster
         self.store.downUntil = self.now + self.random.duration(upTo: lease)
-        // If nothing else fails, the voter repairs the store without the operator (I33).
+        // If nothing else fails, the voter repairs the store without the operator (I32).
         guard self.random.chance(0.7) else {
-            self.store.harmlessOutage = (self.statistics.freezes, self.store.downUntil)
+            self.store.episode = .init(
+                until: self.store.downUntil, freezes: self.statistics.freezes)
             return false
         }
         let isVoterLost = witness != voter && self.random.chance(0.3)

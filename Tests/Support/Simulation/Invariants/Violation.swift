@@ -50,10 +50,8 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         case listingIsComplete = "I30"
         /// Nothing is decided in a store that has lost a change which a living host knows.
         case lossIsNoticed = "I31"
-        /// A store that commits within T/5 causes no freeze and no takeover.
-        case slowStoreIsHarmless = "I32"
-        /// An outage of the store freezes nothing while the voter reaches every standby.
-        case outageIsHarmless = "I33"
+        /// While all hosts are healthy, no delay or absence of the store freezes a job.
+        case storeIsHarmless = "I32"
         /// On an external store, every later voter respects an acknowledged heartbeat.
         case leaseIsCovered = "I34"
         /// A majority whose links work loses no lease.
