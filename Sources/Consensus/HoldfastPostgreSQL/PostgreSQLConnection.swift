@@ -197,11 +197,14 @@ final class PostgreSQLConnection: @unchecked Sendable {
         // libpq begins with the address, which `name` already has.
         let line = LibPQ.line(self.library.errorMessage(self.handle))
         let message = line.split(separator: "failed: ", maxSplits: 1).last ?? ""
+        let tls =
+            "check the server's certificate and 'sslrootcert' in 'url', and this host's client "
+            + "certificate in 'sslcert' and 'sslkey'"
         let causes = [
             ("password", "correct the user in 'url', or the password in 'password_file'"),
             ("pg_hba.conf", "allow this host and user in pg_hba.conf"),
-            ("certificate", "check the server's certificate, and 'sslrootcert' in 'url'"),
-            ("SSL", "turn on 'ssl' in the server, or correct 'sslmode' in 'url'"),
+            ("does not support SSL", "turn on 'ssl' in the server, or correct 'sslmode' in 'url'"),
+            ("certificate", tls), ("private key", tls), ("SSL", tls),
             ("does not exist", "create it, or correct 'engine.postgresql.url'"),
         ]
         let isStandby = ["read-only", "hot standby"].contains(where: message.contains)
@@ -228,7 +231,10 @@ final class PostgreSQLConnection: @unchecked Sendable {
             case "42501", "3F000":
                 "give the user a schema with 'CREATE SCHEMA AUTHORIZATION USER', or let it read "
                     + "and write the tables holdfast_heads and holdfast_rows"
-            case "42703", "42883", "42804", "42P10":
+            case "42P01", "42P10":
+                "if a dump is being restored, let it finish. Otherwise, restore both holdfast_heads "
+                    + "and holdfast_rows with their primary keys, or use another schema"
+            case "42703", "42883", "42804":
                 "other tables are named holdfast_heads or holdfast_rows; use another schema"
             case Self.readOnlyCode: Self.primaryAdvice
             case "53100": "free space on the server's disk"
