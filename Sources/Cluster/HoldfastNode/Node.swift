@@ -92,6 +92,7 @@ package struct Node: Sendable {
         case rebalance
         /// Ends a turn when the next call to the external store is due.
         case externalStore
+        case copyLoadedRows
         case isolationCheck
         case promiseRequest
     }
@@ -400,6 +401,7 @@ package struct Node: Sendable {
         case .drainStep: self.continueDrain()
         case .rebalance: self.continueRebalance()
         case .externalStore: break
+        case .copyLoadedRows: self.copyLoadedRows()
         case .isolationCheck: self.checkIsolation()
         case .promiseRequest: self.requestPromisesIfDue()
         }

@@ -14,6 +14,8 @@ package enum StoreCall: Hashable, Sendable {
     ///
     /// An empty `after` selects the first page.
     case list(after: [UInt8], limit: Int)
+    /// Takes as long as a commit, but changes nothing, and does not wait for a lock on the head.
+    case trialWrite
 }
 
 /// A compare-and-swap of the head that also changes rows.

@@ -80,6 +80,10 @@ package final class EtcdClient: StoreClient {
         let body: String
         switch call {
         case .readHead: body = #"{"success":[\#(readHead)]}"#
+        case .trialWrite:
+            // No head has this value, but a transaction that could write always goes through the log.
+            return try self.perform(
+                .commit(StoreCommit(expected: [0], head: [1])), under: prefix, by: deadline)
         case .list(let last, let limit):
             let range = #""key":\#(Self.quote(rows + last + [0])),"range_end":\#(rowsEnd)"#
             body = #"{"success":[\#(readHead),{"request_range":{\#(range),"limit":\#(limit)}}]}"#

@@ -192,6 +192,8 @@ extension PostgreSQLClient {
         let responses = try calls.map { call throws(Failure) in
             try Self.perform(call, probe, connection, by: Self.deadline)
         }
+        // A standby's trial write needs the right to use PL/pgSQL.
+        try connection.run("DO 'BEGIN END'", by: Self.deadline)
         try connection.run("ROLLBACK TO probe", by: Self.deadline)
         // This commit changes nothing, but waits for the disk and the standbys like any other.
         try connection.run("COMMIT", by: Self.deadline)

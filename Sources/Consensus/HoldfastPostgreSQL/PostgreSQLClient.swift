@@ -149,7 +149,30 @@ package final class PostgreSQLClient: StoreClient {
         _ call: StoreCall, _ cluster: String, _ connection: PostgreSQLConnection,
         by deadline: DispatchTime
     ) throws(Failure) -> StoreResponse {
+        func write(_ statement: String, _ parameters: [PostgreSQLConnection.Parameter])
+            throws(Failure)
+            -> [PostgreSQLConnection.Row]
+        {
+            let rows = try connection.run(statement, parameters, by: deadline)
+            // A canceled wait for a standby ends with success, and only a warning.
+            guard connection.wasReplicationCanceled else { return rows }
+            throw Failure(
+                error: StoreError(
+                    "PostgreSQL at \(connection.name) may not have replicated a commit",
+                    advice: "check its log and its synchronous standbys"))
+        }
         switch call {
+        case .trialWrite:
+            // No cluster has this name. Its lock lets only one session wait for a missing standby.
+            _ = try write(
+                """
+                DO $$ BEGIN INSERT INTO holdfast_heads VALUES (' ', ''); \
+                UPDATE holdfast_heads SET head = '' WHERE cluster = ' '; \
+                INSERT INTO holdfast_rows VALUES (' ', '', '') ON CONFLICT (cluster, key) DO NOTHING; \
+                DELETE FROM holdfast_rows WHERE cluster = ' '; \
+                DELETE FROM holdfast_heads WHERE cluster = ' '; END $$
+                """, [])
+            return StoreResponse(head: nil)
         case .readHead:
             let rows = try connection.run(
                 "SELECT head FROM holdfast_heads WHERE cluster = $1", [.text(cluster)], by: deadline
@@ -172,14 +195,7 @@ package final class PostgreSQLClient: StoreClient {
                 .array(commit.puts.map(\.key)), .array(commit.puts.map(\.value)),
                 .array(commit.deletes),
             ]
-            let swapped = try connection.run(Self.statement(for: commit), parameters, by: deadline)
-            // A canceled wait for a standby ends with success, and only a warning.
-            guard !connection.wasReplicationCanceled else {
-                throw Failure(
-                    error: StoreError(
-                        "PostgreSQL at \(connection.name) may not have replicated a commit",
-                        advice: "check its log and its synchronous standbys"))
-            }
+            let swapped = try write(Self.statement(for: commit), parameters)
             // The statement's snapshot may be older than the head that made it fail.
             guard !swapped.isEmpty else {
                 return try Self.perform(.readHead, cluster, connection, by: deadline)

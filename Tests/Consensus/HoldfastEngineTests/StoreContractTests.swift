@@ -79,6 +79,7 @@ struct StoreContractTests {
             let change = Self.commit([1, 0], [2], puts: second, deletes: [[1], [7]])
             #expect(try perform(change, "a").head == [2])
             #expect(try perform(creation, "a").head == [2])
+            for _ in 1...2 { _ = try perform(.trialWrite, "a") }
             #expect(try perform(Self.all, "a") == StoreResponse(head: [2], rows: second))
         }
     }

@@ -812,8 +812,10 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case v3ReturnedHeadDecides
     /// A commit that has timed out is replaced by the next one, which lacks its rows.
     case v3SameCommitIsRepeated
-    /// A new voter loads a page that was read before its swap.
-    case v4PageFollowsSwap
+    /// A new voter accepts rows that do not match the head.
+    case v4ChecksumIsCompared
+    /// A host adopts the version of a swap that it has only read.
+    case v4ReadSwapProvesNothing
     /// A new voter prefers its local rows to those of the store.
     case v4RowsAreLoaded
     /// A new voter keeps the local rows that the store lacks.
@@ -856,4 +858,16 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case v13StandbysConfirm
     /// A repair only empties the store.
     case v13AllRowsAreUploaded
+    /// A restarted voter leaves its repair to the operator.
+    case v13RepairIsResumed
+    /// A standby replaces a responding voter without a trial write.
+    case v14StandbyProvesCommit
+    /// The voter resigns when the head is absent.
+    case v14VoterOutlastsEmptyStore
+    /// The voter resigns while its successor is still loading the rows.
+    case v14VoterOutlastsSwap
+    /// The voter takes its head back from a standby that may still serve.
+    case v14RivalsHaveGivenUp
+    /// The voter never reads its rows.
+    case v15VoterChecksRows
 }

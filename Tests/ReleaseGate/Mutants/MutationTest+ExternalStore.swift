@@ -18,7 +18,8 @@ extension MutationTest {
             violates: [.durableBeforeReply, .linearizable, .oneConfiguration, .leaseIsCovered]),
         Self.onStore(
             .crowd, .v3SameCommitIsRepeated, violates: [.durableBeforeReply, .linearizable]),
-        Self.onStore(.crashes, .v4PageFollowsSwap, violates: Self.lostRowInvariants),
+        Self.onStore(.stores, .v4ChecksumIsCompared, violates: Self.lostRowInvariants),
+        Self.onStore(.stores, .v4ReadSwapProvesNothing, violates: [.oneConfiguration]),
         Self.onStore(.crashes, .v4RowsAreLoaded, violates: Self.lostRowInvariants),
         Self.onStore(.crashes, .v4LocalRowsNeverCount, violates: Self.lostRowInvariants),
         MutationTest(
@@ -51,6 +52,14 @@ extension MutationTest {
             }
         },
         Self.onStore(.stores, .v13AllRowsAreUploaded, violates: Self.lostRowInvariants),
+        Self.onStore(.stores, .v13RepairIsResumed, violates: [.storeIsHarmless]),
+        Self.onStore(.stores, .v14StandbyProvesCommit, violates: [.storeIsHarmless]),
+        Self.onStore(.stores, .v14VoterOutlastsEmptyStore, violates: [.storeIsHarmless]),
+        Self.onStore(.stores, .v14VoterOutlastsSwap, violates: [.storeIsHarmless]),
+        Self.onStore(.stores, .v15VoterChecksRows, violates: [.storeIsHarmless]),
+        Self.onStore(
+            .outages, .v14RivalsHaveGivenUp,
+            violates: [.defect, .leaseIsCovered, .oneConfiguration]),
     ]
 
     private static let lostRowInvariants = Self.lostWriteInvariants.union([

@@ -34,7 +34,7 @@ package struct MemoryStore: Sendable {
     /// - Throws: `StoreError` if a commit exceeds the limits of `StoreCommit`.
     package mutating func perform(_ call: StoreCall) throws(StoreError) -> StoreResponse {
         switch call {
-        case .readHead: break
+        case .readHead, .trialWrite: break
         case .commit(let commit): try self.apply(commit)
         case .list(let last, let limit):
             let page = self.rows.lazy.filter { $0.key > Key(bytes: last) }.prefix(limit)

@@ -42,6 +42,8 @@ struct EngineAdvice {
         var document = EngineDocument(
             name: "\(self.engine)", voter: self.voter.text, standbys: self.standbys.map(\.text))
         document.outageSeconds = self.outage?.inSeconds
+        document.commitSeconds =
+            self.store.commitTime > .zero ? self.store.commitTime.inSeconds : nil
         document.toleratesOutage =
             self.status.quorum.awaitsStore
             || self.status.quorum.isAvailable && self.store.missingStandby == nil
@@ -70,7 +72,7 @@ struct EngineAdvice {
 
     var lostStore: Description? {
         guard let problem = self.store.problem, !self.status.quorum.renewsLeases,
-            problem == .restored || problem == .empty
+            problem.isLoss
         else { return nil }
         let host = self.status.recoverySources.first { $0.isVoter && $0.canRecover }?.host
         let lost = self.status.unreachableMembers.map(\.text).joined(separator: ",")
@@ -85,7 +87,7 @@ struct EngineAdvice {
         let steps =
             (problem == .empty
                 ? "check that 'engine' names the right store. If the data is lost, "
-                : "")
+                : problem == .restored ? "" : Self.hint(for: problem) + ". Otherwise, ")
             + "run 'holdfast recover' \(host.map { "on \($0)" } ?? "here"), which uses the newest "
             + "data of all hosts."
         return (
@@ -133,6 +135,14 @@ struct EngineAdvice {
                 "\(self.voter) repairs this once the standby \(standby) reaches the store; run 'holdfast status' "
                     + "there. Meanwhile, \(NodeStatus.Quorum.outageEffect). If \(standby) cannot be fixed, "
                     + "run 'holdfast recover' on \(self.voter), which ends all runs."
+            )
+        }
+        if problem == .empty, self.status.quorum.awaitsStore {
+            return (
+                cause,
+                "restore any backup of \(self.engine), which \(self.voter) then brings up to date, or check that "
+                    + "'engine' names the right store. Meanwhile, \(NodeStatus.Quorum.outageEffect). If there is "
+                    + "no backup, run 'holdfast recover' on \(self.voter), which keeps the data but ends all runs."
             )
         }
         guard self.status.quorum.awaitsStore else {
@@ -215,6 +225,9 @@ struct EngineAdvice {
         case .restored:
             "the voter repairs this as soon as it and every standby reach the store; check "
                 + "'holdfast status' on each"
+        case .mismatched:
+            "let the restore finish, or start the last voter, which writes its own data there again"
+        case .incomplete: "keep the voter running, or start it again, so that it can finish"
         case .notStandby: "start or reconnect the voter or a standby"
         case .empty:
             "set 'engine' to the same store as on the other hosts, and restart the agent"

@@ -30,6 +30,7 @@ final class StoreRestoreOperation {
     private var voterRecord: HostRecord?
     private var voterAddresses: Set<String> = []
     private var rowCount = 0
+    private var checksum: UInt64 = 0
     private var longestLease: Duration
     private var newestTime = WallTime(milliseconds: 0)
     private(set) var holds = RecoveryRecordRewriter.preview
@@ -43,7 +44,7 @@ final class StoreRestoreOperation {
         (self.longestLease, self.security) = (host.lease.leaseDuration, host.security)
     }
 
-    /// A warning if the old hosts have found that the rows are incomplete.
+    /// A warning if the old hosts have found that changes are missing.
     var warning: String? {
         guard let head = self.head,
             head.state == .diverged || head.state == .restored && head.voter != self.localVoter
@@ -61,6 +62,13 @@ final class StoreRestoreOperation {
     ) {
         self.call(.list(after: last, limit: Self.pageLimit)) { page in
             self.longestLease = max(self.longestLease, self.head?.longestLeaseDuration ?? .zero)
+            self.checksum &+= page.rows.checksum
+            guard page.rows.count == Self.pageLimit || self.checksum == self.head?.checksum else {
+                return self.refuse(
+                    StoreHealth.Problem.mismatched.text(of: self.store.engine),
+                    next: "let the restore of the store finish, or repeat it into an empty one",
+                    .badData)
+            }
             let all = try? page.rows.map(RegisterRow.init)
             for row in all ?? [] { self.findVoter(in: row) }
             guard let rows = all?.filter(\.register.isBackedUp),
@@ -182,7 +190,7 @@ final class StoreRestoreOperation {
                     "the cluster is still running or being restored, on \(head.voter.host)",
                     next: "add this host to it with 'holdfast join'", .configuration)
             }
-            guard head.state != .uploading else {
+            guard head.checksum != nil else {
                 return self.refuse(
                     "\(head.voter.host) has not finished writing the cluster's data",
                     next:

@@ -22,6 +22,8 @@ public struct EngineDocument: Codable, Hashable, Sendable {
     public var toleratesOutage = false
     /// The duration of this host's latest successful call to the store, in seconds.
     public var latencySeconds: Double?
+    /// The duration of the voter's recent commits, in seconds.
+    public var commitSeconds: Double?
     /// The number of commits that this agent has made since it started.
     public var commits: UInt64 = 0
     /// The number of this agent's calls to the store that failed or timed out.
@@ -52,6 +54,7 @@ public struct EngineDocument: Codable, Hashable, Sendable {
     enum CodingKeys: String, CodingKey {
         case name, voter, standbys, ok, error, commits, failures
         case latencySeconds = "latency_seconds"
+        case commitSeconds = "commit_seconds"
         case outageSeconds = "outage_seconds"
         case toleratesOutage = "tolerates_outage"
     }

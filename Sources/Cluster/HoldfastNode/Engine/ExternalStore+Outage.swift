@@ -41,10 +41,10 @@ extension ExternalStore {
 
     /// The monotonic time of the next request for promises, or `nil` if none is needed.
     var nextPromiseRequestNanoseconds: Int64? {
-        if self.ownership?.loss != nil { return self.renewals.nextRequestNanoseconds(self.lease) }
-        // M19: a successor takes its quarantine from the head.
-        guard self.ownership?.head.longestLeaseDuration ?? .zero >= self.currentLease.leaseDuration
-        else { return nil }
+        guard self.ownership?.stage == .serving else { return nil }
+        if self.ownership?.loss != nil || self.headCall?.conflict != nil {
+            return self.renewals.nextRequestNanoseconds(self.lease)
+        }
         // mutant v12PromisesAreRequested: false
         guard !self.renewals.isEmpty,
             let start = self.waitStart
@@ -64,15 +64,23 @@ extension ExternalStore {
     }
 
     mutating func recordPromise(
-        _ id: UInt64, seesLoss: Bool, of standby: AcceptorID, _ outbox: inout Outbox
+        _ id: UInt64, seesLoss: Bool, isTakingOver: Bool, of standby: AcceptorID,
+        _ outbox: inout Outbox
     ) {
+        if seesLoss, !isTakingOver { self.recordConfirmation(id, of: standby) }
         guard self.ownership?.stage == .serving else { return }
-        if seesLoss { self.recordConfirmation(id, of: standby) }
+        if !isTakingOver, id > self.headCall?.conflict?.lastID ?? .max {
+            self.headCall?.conflict?.rivals.remove(standby)
+        }
         self.renewals.recordPromise(id, of: standby)
         self.sendPromisedReplies(&outbox)
     }
 
     private mutating func sendPromisedReplies(_ outbox: inout Outbox) {
+        // M19: a successor takes its quarantine from the head.
+        guard let owned = self.ownership,
+            (owned.loss?.head ?? owned.head).longestLeaseDuration >= self.currentLease.leaseDuration
+        else { return }
         for reply in self.renewals.pop(promisedBy: self.successors) {
             outbox.send(reply.message, to: reply.host)
         }
@@ -80,7 +88,7 @@ extension ExternalStore {
 
     /// Returns for how long the voter has been unable to commit, or `nil` if it is at most slow.
     func outage(at now: ClockReading) -> Duration? {
-        guard self.ownership != nil else {
+        guard self.hasTakenOver else {
             return self.reportedOutage.map(now.voterElapsed(since:))
         }
         let interval = self.lease.heartbeatInterval
@@ -103,8 +111,15 @@ extension ExternalStore {
             self.promiser.hasSeenCommit || self.isVersionVerified(context, &outbox)
         else { return }
         self.promiser.lastPromise = outbox.now.clocks
-        let seesLoss = self.health(at: outbox.now.clocks)?.problem == .restored
-        outbox.send(.standbyPromise(attempt: id, seesLoss: seesLoss), to: voter)
+        if let pending = self.headCall, pending.result?.stage == .loading,
+            outbox.now.clocks.voterElapsed(since: pending.created) > self.lease.leaseDuration
+        {
+            self.giveUpTakeover(because: nil, &outbox)
+        }
+        outbox.send(
+            .standbyPromise(
+                attempt: id, seesLoss: self.health(at: outbox.now.clocks)?.problem == .restored,
+                isTakingOver: self.ownership != nil || self.headCall?.result != nil), to: voter)
     }
 
     /// Returns whether nothing suggests that the local disk has lost a takeover (D4).

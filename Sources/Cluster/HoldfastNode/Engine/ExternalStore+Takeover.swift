@@ -8,6 +8,14 @@ extension ExternalStore {
     /// The number of rows in a page, before any attempt has failed.
     private static let pageLimit = 512
 
+    /// The rows that have been read, which replace nothing until all of them are verified (V4).
+    struct Listing: Sendable {
+        var pages: [[RegisterRow]] = []
+        var checksum: UInt64 = 0
+        /// The key of a row that cannot be decoded.
+        var unreadableKey: [UInt8]?
+    }
+
     // MARK: Watching the head
 
     /// Handles a head that this process does not own.
@@ -22,14 +30,16 @@ extension ExternalStore {
         self.observed = (bytes, since)
         let configuration = context.configuration
         let head = bytes.flatMap { try? StoreHead(bytes: $0) }
-        self.promiser.isVoterReplaced =
-            head.map {
-                $0.cluster != configuration.cluster || $0.state == .diverged
-                    || $0.state == .restored && configuration.voters != [$0.voter]
-            } ?? true
+        let clusters = [configuration.cluster, configuration.origin?.cluster]
+        if bytes != nil {
+            self.promiser.isVoterReplaced =
+                head.map {
+                    !clusters.contains($0.cluster) || $0.state == .diverged || $0.nonce == 0
+                } ?? true
+        }
         // V10: a marked head must be that of a predecessor, or this host must have marked it (R4).
         let isReplaceable = head.map {
-            $0.state.needsRecovery
+            $0.state.isMarked
                 && ($0.cluster == configuration.cluster
                     || $0.cluster == configuration.origin?.cluster
                     || $0.version < configuration.version || $0.voter == self.localVoter)
@@ -38,18 +48,30 @@ extension ExternalStore {
             self.swapForNewCluster(configuration, over: bytes, &outbox)
             return []
         }
+        // A member may have begun a recovery, and failed before this host joined its cluster.
+        let isUnfinished =
+            head?.checksum == nil
+            && context.members.contains { $0.acceptor == head?.voter.acceptor }
         guard let head,
-            [configuration.cluster, configuration.origin?.cluster].contains(head.cluster)
+            clusters.contains(head.cluster) || isUnfinished && head.version > configuration.version
         else {
             self.record(bytes == nil ? .empty : .foreign, &outbox)
             return []
         }
-        if head.state.needsRecovery {
-            self.record(.restored, &outbox)
+        if self.isSalvagingIntactStore, context.isCollecting, !hasAdvanced, head.nonce != 0 {
+            self.mark(head, as: head.state == .diverged ? .diverged : .restored, outbox)
             return []
         }
-        if self.isSalvagingIntactStore, context.isCollecting, !hasAdvanced {
-            self.mark(head, as: .restored, outbox)
+        if head.state.isMarked {
+            self.record(head.state == .incomplete ? .incomplete : .restored, &outbox)
+            self.resumeRepairIfDue(head, context, &outbox)
+            return []
+        }
+        if head.state == .uploading, head.voter != self.localVoter,
+            outbox.now.clocks.voterElapsed(since: since) >= self.lease.leaseDuration * 2
+        {
+            // The other hosts may recover again without the uploader, which resumes if it returns.
+            self.mark(head, as: .incomplete, outbox)
             return []
         }
         // mutant v7OlderHeadIsMarked: false
@@ -63,7 +85,8 @@ extension ExternalStore {
             }
             // A standby has taken over the restored store, if the head has a voter that is unknown here.
             let hasForked =
-                head.takeoverVersion > self.watermark?.takeoverVersion ?? 0
+                (head.state == .loading ? head.version : head.takeoverVersion) > self.watermark?
+                .takeoverVersion ?? 0
                 || head.version == configuration.version && configuration.voters != [head.voter]
             self.mark(head, as: hasForked ? .diverged : .restored, outbox)
             return []
@@ -76,23 +99,45 @@ extension ExternalStore {
         let isListed =
             head.voter == self.localVoter || head.standbys.contains(self.localVoter.acceptor)
         let isAbandoned = outbox.now.clocks.voterElapsed(since: since) >= self.lease.leaseDuration
-        self.record(!isListed && isAbandoned ? .notStandby : nil, &outbox)
+        if head.state != .loading { self.failedTakeover = nil }
+        let problem = self.failedTakeover?.problem
+        self.record(!isListed && isAbandoned ? .notStandby : problem, &outbox)
         // Only renewals are missing, but an old primary also looks like this. Try another server first.
         guard exchange(&self.lastCommitNumber, with: head.commitNumber) <= head.commitNumber else {
             self.isConnectionSuspect = true
             return []
         }
         self.raiseWatermark(to: head.watermark)
-        if hasAdvanced { self.promiser.hasSeenCommit = true }
+        if hasAdvanced, head.state != .loading { self.promiser.hasSeenCommit = true }
         if isListed {
             self.takeOverIfDue(from: head, unchangedSince: since, hasAdvanced, context, &outbox)
         }
+        // mutant v4ReadSwapProvesNothing: true
+        guard head.state != .loading else { return [] }
         return [.configuration(head.configuration(like: configuration))]
+    }
+
+    /// Takes over from an earlier agent of this host whose repair was interrupted (V13).
+    private mutating func resumeRepairIfDue(
+        _ head: StoreHead, _ context: Context, _ outbox: inout Outbox
+    ) {
+        guard head.voter == self.localVoter, head.nonce != 0, head.state != .diverged,
+            self.hasRows(of: head, context), context.mayTakeOver,
+            self.hasAskedMembers(context, &outbox), let inquiry = self.inquiry
+        else { return }
+        guard head.state == .incomplete || inquiry.confirmed.isSuperset(of: head.standbys) else {
+            for member in context.members where head.standbys.contains(member.acceptor) {
+                outbox.send(.standbyPromiseRequest(attempt: inquiry.id), to: member.host)
+            }
+            return
+        }
+        self.swap(head, afterSilence: .zero, context, &outbox)
     }
 
     private mutating func mark(_ head: StoreHead, as state: StoreHead.State, _ outbox: Outbox) {
         var marked = head
         marked.state = state
+        if head.state == .loading, state == .diverged { marked.recordTakeover(head.version) }
         // The voter and its standbys must not continue beside an operator's recovery.
         if self.distrustsStore || self.isSalvagingIntactStore {
             (marked.voter, marked.nonce) = (self.localVoter, 0)
@@ -106,7 +151,9 @@ extension ExternalStore {
     private func isOlderThanKnown(_ head: StoreHead, _ context: Context) -> Bool {
         let known = context.configuration
         // The head of the cluster from before a recovery.
-        guard head.cluster == known.cluster else { return self.watermark?.cluster == known.cluster }
+        guard head.cluster == known.cluster else {
+            return head.cluster == known.origin?.cluster && self.watermark?.cluster == known.cluster
+        }
         return self.lacksKnownChange(head)
             || head.version + 1 < context.newestVersion
             || head.version == known.version && known.voters != [head.voter]
@@ -142,13 +189,11 @@ extension ExternalStore {
     ) {
         let now = outbox.now.clocks
         let (interval, silence) = (self.lease.heartbeatInterval, now.voterElapsed(since: since))
-        guard !context.isDiskStalled else { return }
+        // The pause lets a living voter take its head back.
+        let pause = self.failedTakeover.map { now.voterElapsed(since: $0.at) }
+        guard context.mayTakeOver, pause.map({ $0 >= interval * 3 }) ?? true else { return }
         if head.state == .uploading {
-            guard head.voter == self.localVoter else {
-                // The other hosts may recover again without the uploader, which resumes if it returns.
-                guard silence >= self.lease.leaseDuration * 2 else { return }
-                return self.mark(head, as: .diverged, outbox)
-            }
+            guard head.voter == self.localVoter else { return }
             // An earlier agent of this host was interrupted, and has the only complete copy.
             return self.swapForNewCluster(context.configuration, over: head.bytes, &outbox)
         }
@@ -159,7 +204,10 @@ extension ExternalStore {
             context.isWillingToVote
             && (head.state == .leaving
                 || head.state == .isolated && context.isVoterSilent && mayRescue)
-        let isUrgent = head.voter == self.localVoter || isRequested
+        let voters = Set([head.voter, context.configuration.voters[0]])
+        let isOwn =
+            head.state == .loading ? voters == [self.localVoter] : head.voter == self.localVoter
+        let isUrgent = isOwn || isRequested
         // A healthy voter commits every h/2.
         guard isUrgent || context.isMember && silence >= interval * 2 / 3 else { return }
         // V7: a voter that has just committed knows of no loss.
@@ -167,16 +215,45 @@ extension ExternalStore {
         // V7: only the voter may know that the store has lost commits, so it gets time to return.
         var wait = interval * (self.isAfterOutage ? 3 : 1)
         // V11: a voter that responds may be waiting for a slow commit.
-        if context.members.contains(where: { $0.host == head.voter.host }),
-            self.inquiry?.pending.contains(head.voter.host) == false
-        {
-            wait = max(wait, self.callTimeout + interval * 2 / 5)
+        let isVoterAlive = voters.contains { voter in
+            voter != self.localVoter && context.members.contains { $0.host == voter.host }
+                && self.inquiry?.pending.contains(voter.host) == false
         }
+        if isVoterAlive { wait = max(wait, self.callTimeout + interval * 2 / 5) }
         guard isUrgent || silence >= wait else { return }
+        // mutant v14StandbyProvesCommit: false
+        if isVoterAlive && !isUrgent,
+            outbox.hasExpired(self.inquiry?.evidenceNanoseconds ?? .min / 2)
+        {
+            self.headCall = PendingCall(call: .trialWrite, created: now)
+            return
+        }
+        self.swap(head, afterSilence: silence, context, &outbox)
+    }
+
+    /// Reads the head again if this host could commit in time, and otherwise asks again whether the voter lives.
+    mutating func endTrial(succeeded: Bool, latency: Duration, _ outbox: Outbox) {
+        self.headCall = nil
+        guard succeeded, latency <= self.lease.leaseDuration / 4 else {
+            self.inquiry = nil
+            return
+        }
+        let end = outbox.deadline(after: self.lease.leaseDuration / 2)
+        self.inquiry?.evidenceNanoseconds = end
+        self.lastCallNanoseconds = .min / 2
+    }
+
+    private mutating func swap(
+        _ head: StoreHead, afterSilence silence: Duration, _ context: Context,
+        _ outbox: inout Outbox
+    ) {
         self.inquiry = nil
         var next = head
-        // mutant v5VersionRisesByTwo: head.version + 1
-        next.version = head.version + 2
+        if head.state.isMarked {
+            (next.version, next.checksum) = (max(head.version, context.newestVersion), nil)
+        }
+        // mutant v5VersionRisesByTwo: next.version + 1
+        next.version = next.version + 2
         next.voter = self.localVoter
         let standbys = Set(head.standbys + [head.voter.acceptor]).subtracting([next.voter.acceptor])
         next.standbys = standbys.sorted()
@@ -184,17 +261,24 @@ extension ExternalStore {
         next.longestLeaseDuration = max(
             head.longestLeaseDuration, context.configuration.longestLeaseDuration)
         next.nonce = outbox.randomness.next()
-        next.state = .serving
+        next.state = .loading
         next.commitNumber += 1
-        next.lastChange = next.commitNumber
-        (next.takeoverVersion, next.takeoverCommit) = (next.version, next.commitNumber)
         self.headCall = PendingCall(
             call: .commit(StoreCommit(expected: head.bytes, head: next.bytes)),
             result: Ownership(
-                head: next, version: next.version, stage: .acquired, standbys: standbys,
-                silence: min(silence, interval * 3 / 2),
-                replacesOther: head.voter != self.localVoter),
-            created: now)
+                head: next, version: next.version, stage: .loading, standbys: standbys,
+                silence: min(silence, self.lease.heartbeatInterval * 3 / 2),
+                replacesOther: head.voter != self.localVoter
+                    || head.state == .loading && context.configuration.voters != [self.localVoter],
+                takeoverVersion: next.version),
+            created: outbox.now.clocks)
+    }
+
+    /// Ends a takeover under whose version this host has not served, and never will.
+    mutating func giveUpTakeover(because problem: StoreHealth.Problem?, _ outbox: inout Outbox) {
+        self.resign()
+        self.failedTakeover = (problem, outbox.now.clocks)
+        if let problem { self.record(problem, &outbox) }
     }
 
     /// Handles the success of a swap.
@@ -211,7 +295,11 @@ extension ExternalStore {
             self.lastRescue = outbox.now.clocks
         }
         self.ownership = owned
-        self.listCall = nil
+        guard owned.stage == .creating else {
+            self.startListing(outbox)
+            return []
+        }
+        (self.listCall, self.failedTakeover) = (nil, nil)
         self.raiseWatermark(to: owned.head.watermark)
         return [.configuration(owned.head.configuration(like: context.configuration)), .acquired]
     }
@@ -269,74 +357,115 @@ extension ExternalStore {
 
     /// Starts to read the rows for a recovery, which are accepted once the head is marked.
     mutating func startSalvage(_ outbox: Outbox) {
-        self.isSalvagingIntactStore = self.health(at: outbox.now.clocks)?.problem == .notStandby
+        self.isSalvagingIntactStore = self.health(at: outbox.now.clocks)?.problem != .restored
+        if self.ownership != nil || self.headCall?.result != nil {
+            self.resign()
+            self.isSalvagingIntactStore = true
+        }
         self.startListing(outbox)
     }
 
-    /// Starts to read all rows, either after a takeover or to salvage those of a restored store.
-    mutating func startListing(_ outbox: Outbox) {
-        self.ownership?.stage = .loading
+    private mutating func startListing(_ outbox: Outbox) {
+        self.listing = Listing()
         self.listCall = PendingCall(
             call: .list(after: [], limit: Self.pageLimit), created: outbox.now.clocks)
     }
 
-    mutating func receivePage(_ result: Result<StoreResponse, StoreError>, _ outbox: inout Outbox)
-        -> [Output]
-    {
-        guard let pending = self.listCall, case .list(let last, let limit) = pending.call else {
-            return []
-        }
-        do throws(StoreError) {
-            let page = try result.get()
-            let head = page.head.flatMap { try? StoreHead(bytes: $0) }
-            // V4: the rows do not change under this head, and a page from before it is stale.
-            // mutant v4PageFollowsSwap: head != nil
-            let isCurrent =
-                self.ownership.map { head?.nonce == $0.head.nonce }
-                ?? (head?.state.needsRecovery == true)
-            guard isCurrent, let head else {
-                // One such page may only be stale.
-                self.isConnectionSuspect = pending.failureCount > 2
-                self.listCall?.error = StoreError(
-                    "the store returns older data than this host has written",
-                    advice: "check that 'engine' leads to one store, and not to a lagging copy")
-                let lease = self.lease
-                self.listCall?.scheduleRetry(lease, outbox)
-                return []
-            }
-            let rows = try Self.decode(page.rows)
-            let isLast = rows.count < limit
-            self.listCall = page.rows.last.flatMap {
-                isLast
-                    ? nil
-                    : PendingCall(
-                        call: .list(after: $0.key, limit: limit), created: outbox.now.clocks)
-            }
-            guard let owned = self.ownership else { return [.salvaged(rows, head, isLast: isLast)] }
-            if isLast { self.ownership?.stage = .loaded }
-            return [.loaded(rows, owned.head, isLast: isLast)]
-        } catch {
-            outbox.warnOnce(
-                "cannot load the cluster's data: \(error.reason)", host: self.localVoter.host)
-            self.listCall?.error = StoreError(
-                "cannot load the cluster's data: \(error.reason)", advice: error.advice)
+    mutating func receivePage(
+        _ result: Result<StoreResponse, StoreError>, _ context: Context?, _ outbox: inout Outbox
+    ) -> [Output] {
+        guard let context, let pending = self.listCall,
+            case .list(let last, let limit) = pending.call
+        else { return [] }
+        let page: StoreResponse
+        switch result {
+        case .success(let success): page = success
+        case .failure(let error):
             // The page may have been too large to arrive in time.
             self.listCall?.call = .list(after: last, limit: max(limit / 2, 8))
-            let lease = self.lease
-            self.listCall?.scheduleRetry(lease, outbox)
+            return self.repeatPage(after: error, &outbox)
+        }
+        // V4: no commit changes the rows under this head, and a page from before it is stale.
+        guard let head = page.head.flatMap({ try? StoreHead(bytes: $0) }),
+            self.ownership.map({ head.nonce == $0.head.nonce })
+                ?? (self.isSalvagingIntactStore ? head.nonce == 0 : head.state.isMarked)
+        else {
+            // One such page may only be stale.
+            self.isConnectionSuspect = pending.failureCount > 2
+            let error = StoreError(
+                "the store returns older data than this host has written",
+                advice: "check that 'engine' leads to one store, and not to a lagging copy")
+            return self.repeatPage(after: error, &outbox)
+        }
+        self.addToListing(page.rows)
+        let isInVain = head.checksum == nil && self.ownership != nil
+        if page.rows.count == limit, !isInVain, let last = page.rows.last?.key {
+            self.listCall = PendingCall(
+                call: .list(after: last, limit: limit), created: outbox.now.clocks)
             return []
         }
+        self.listCall = nil
+        // mutant v4ChecksumIsCompared: head.checksum != nil
+        let isComplete = head.checksum == self.listing.checksum
+        if isComplete, let key = self.listing.unreadableKey {
+            let name = String(decoding: key.prefix(2 * Limits.keyBytes), as: UTF8.self)
+            let reason =
+                "cannot load the cluster's data: the row \(name.debugDescription) has an unknown format"
+            outbox.warnOnce(reason, host: self.localVoter.host)
+            self.giveUpTakeover(
+                because: .failed(StoreError(reason, advice: "upgrade this host")), &outbox)
+            return []
+        }
+        guard self.ownership == nil else { return self.endLoading(isComplete, context, &outbox) }
+        let rows = exchange(&self.listing, with: Listing()).pages.joined()
+        return [.salvaged(Array(rows), head, isComplete: isComplete)]
     }
 
-    private static func decode(_ rows: [StoreRow]) throws(StoreError) -> [RegisterRow] {
-        try rows.map { row throws(StoreError) in
+    private mutating func addToListing(_ rows: [StoreRow]) {
+        var page: [RegisterRow] = []
+        for row in rows {
             guard let decoded = try? RegisterRow(row) else {
-                let name = String(decoding: row.key.prefix(2 * Limits.keyBytes), as: UTF8.self)
-                throw StoreError(
-                    "the row \(name.debugDescription) has an unknown format",
-                    advice: "upgrade this host")
+                self.listing.unreadableKey = row.key
+                continue
             }
-            return decoded
+            page.append(decoded)
+            if self.ownership != nil { self.queue.checksum.set(row, for: decoded.register) }
         }
+        self.listing.pages.append(page)
+        self.listing.checksum &+= rows.checksum
+    }
+
+    private mutating func repeatPage(after cause: StoreError, _ outbox: inout Outbox) -> [Output] {
+        let error = StoreError(
+            "cannot load the cluster's data: \(cause.reason)", advice: cause.advice)
+        let lease = self.lease
+        self.listCall?.error = error
+        self.listCall?.scheduleRetry(lease, outbox)
+        guard self.listCall?.failureCount ?? 0 > 8 else { return [] }
+        outbox.warnOnce(error.reason, host: self.localVoter.host)
+        if self.ownership != nil { self.giveUpTakeover(because: .failed(error), &outbox) }
+        return []
+    }
+
+    /// Completes a takeover with the store's rows if they are complete, or else with the local ones.
+    private mutating func endLoading(_ isComplete: Bool, _ context: Context, _ outbox: inout Outbox)
+        -> [Output]
+    {
+        guard let owned = self.ownership, owned.version > context.newestVersion,
+            !self.lacksKnownChange(owned.head), isComplete || self.hasRows(of: owned.head, context)
+        else {
+            let problem: StoreHealth.Problem =
+                self.ownership?.head.checksum == nil ? .incomplete : .mismatched
+            self.giveUpTakeover(because: isComplete ? nil : problem, &outbox)
+            return []
+        }
+        self.failedTakeover = nil
+        self.record(nil, &outbox)
+        self.ownership?.stage = .acquired
+        if !isComplete {
+            self.listing = Listing()
+            self.ownership?.loss = Loss(head: owned.head, start: outbox.now.clocks)
+        }
+        return [.configuration(owned.head.configuration(like: context.configuration)), .acquired]
     }
 }

@@ -5,10 +5,10 @@ import HoldfastRecords
 import HoldfastSessions
 
 /// Makes an external store the disk of a sole voter, and decides when a standby takes over (V1 to
-/// V13).
+/// V15).
 ///
-///     watching ──swap──▶ acquired ──▶ loading ──▶ loaded ──▶ serving ──commit fails──▶ watching
-///                        creating ──────────upload─────────▶
+///     watching ──swap──▶ loading ──▶ acquired ──▶ copying ──▶ loaded ──▶ serving ──successor──▶ watching
+///                        creating ───────────────upload────────────────▶
 ///
 /// On the built-in engine, it holds nothing back and makes no calls.
 ///
@@ -25,6 +25,8 @@ struct ExternalStore: Sendable {
         let isRecovering: Bool
         /// Whether this host is collecting the rows for a recovery.
         let isCollecting: Bool
+        /// Whether this host was the last voter, and its disk has every change up to its stored watermark.
+        let hasLatestRows: Bool
         let isMember: Bool
         let isDiskStalled: Bool
         /// Whether the stall has lasted so long that this host no longer renews its lease (S11).
@@ -47,10 +49,8 @@ struct ExternalStore: Sendable {
         case acquired
         /// This process no longer owns the head.
         case deposed
-        /// A page of the rows with which this voter will serve.
-        case loaded([RegisterRow], StoreHead, isLast: Bool)
-        /// A page of the rows of a restored store, for a recovery.
-        case salvaged([RegisterRow], StoreHead, isLast: Bool)
+        /// All rows of a marked store, for a recovery, and whether they match the head.
+        case salvaged([RegisterRow], StoreHead, isComplete: Bool)
         /// The replies that a commit has released.
         case replies([StoreCommitQueue.Reply])
     }
@@ -58,9 +58,12 @@ struct ExternalStore: Sendable {
     enum Stage: Sendable {
         /// This process has emptied the store for a new cluster (V10).
         case creating
-        /// This process has taken over, and has not started to load the rows.
-        case acquired
+        /// This process has swapped the head, and may still give up without a trace.
         case loading
+        /// It has verified the rows, and is storing its version.
+        case acquired
+        /// It is replacing its own rows.
+        case copying
         case loaded
         case serving
     }
@@ -78,6 +81,8 @@ struct ExternalStore: Sendable {
         var silence = Duration.zero
         /// Whether the previous voter was another host.
         var replacesOther = false
+        /// The version of the swap, which the first commit that can change a row records.
+        var takeoverVersion: UInt64 = 0
     }
 
     /// A call that is repeated until it has a response (V3).
@@ -94,6 +99,7 @@ struct ExternalStore: Sendable {
         var failureCount = 0
         /// The reason why the latest attempt has failed.
         var error: StoreError?
+        var conflict: Conflict?
     }
 
     /// The question to all members whether they know of a commit that the store lacks (V7).
@@ -102,6 +108,10 @@ struct ExternalStore: Sendable {
         let start: ClockReading
         /// The members that have not responded.
         var pending: Set<HostName>
+        /// The standbys that have confirmed a loss whose repair was interrupted (V13).
+        var confirmed: Set<AcceptorID> = []
+        /// The monotonic time until which a trial write of this host counts as evidence (V14).
+        var evidenceNanoseconds = Int64.min / 2
     }
 
     /// A request to create a cluster.
@@ -127,6 +137,9 @@ struct ExternalStore: Sendable {
     /// There is at most one (V3).
     @Indirect var headCall: PendingCall?
     @Indirect var listCall: PendingCall?
+    var listing = Listing()
+    /// The latest takeover that this process has given up, and the reason if it lies in the rows.
+    @Indirect var failedTakeover: (problem: StoreHealth.Problem?, at: ClockReading)?
     var queue = StoreCommitQueue()
     var renewals = LeaseRenewalQueue()
     var promiser = Promiser()
@@ -152,7 +165,7 @@ struct ExternalStore: Sendable {
     var isAfterOutage = false
     /// When this host last tried to take over from an isolated voter (V9).
     var lastRescue: ClockReading?
-    var inquiry: Inquiry?
+    @Indirect var inquiry: Inquiry?
     /// Whether this host, which cannot take over, must mark the head for its current recovery (V12).
     var isSalvagingIntactStore = false
     /// The number of the latest commit that this process has read or made.
@@ -163,7 +176,7 @@ struct ExternalStore: Sendable {
     private var reconnectionNanoseconds = Int64.min / 2
     /// The latest change that this host has seen, or that another one has reported (V7).
     private(set) var watermark: StoreWatermark?
-    private var storedWatermark: StoreWatermark?
+    private(set) var storedWatermark: StoreWatermark?
     /// The local write that stores `storedWatermark`.
     var watermarkWrite: UInt64 = 0
 
@@ -197,6 +210,9 @@ struct ExternalStore: Sendable {
     /// Whether the local rows may be used to respond to requests (V4).
     var allowsVoting: Bool { self.areDisksAuthoritative || self.ownership?.stage == .serving }
 
+    /// Whether this process owns the head, and no longer leaves the leases to its predecessor.
+    var hasTakenOver: Bool { self.ownership.map { $0.stage != .loading } ?? false }
+
     func health(at now: ClockReading) -> StoreHealth? {
         guard !self.areDisksAuthoritative else { return nil }
         var health = self.isActive ? self.statistics : StoreHealth(problem: .notConfigured)
@@ -205,6 +221,12 @@ struct ExternalStore: Sendable {
             .init(duration: $0.duration, age: now.voterElapsed(since: $0.end))
         }
         health.problemDuration = self.problemStart.map(now.voterElapsed(since:)) ?? .zero
+        health.commitTime = self.commitTime
+        if self.queue.checksum.mismatch != nil {
+            health.warning =
+                StoreHealth.Problem.mismatched.text(of: self.engine)
+                + "; keep this host running, which writes its data there again once they stop changing"
+        }
         // V4: a new voter's commits succeed while it cannot load the rows.
         if health.problem == nil, self.ownership != nil, let listing = self.listCall,
             let error = listing.error
@@ -247,7 +269,8 @@ struct ExternalStore: Sendable {
         (self.lease, self.renewalNanoseconds) = (lease, .min / 2)
     }
 
-    private mutating func resign() {
+    mutating func resign() {
+        self.listing = Listing()
         (self.ownership, self.lease) = (nil, self.currentLease)
         (self.queue, self.renewals) = (StoreCommitQueue(), LeaseRenewalQueue())
         (self.headCall, self.listCall, self.observed) = (nil, nil, nil)
@@ -305,9 +328,8 @@ struct ExternalStore: Sendable {
         let retries = [self.headCall, self.listCall].compactMap {
             $0?.attempt == nil ? $0?.retryNanoseconds : nil
         }
-        guard let due = (retries + [self.nextCallNanoseconds].compactMap(\.self)).min() else {
-            return false
-        }
+        let calls = [self.nextCallNanoseconds, self.nextCheckNanoseconds].compactMap(\.self)
+        guard let due = (retries + calls).min() else { return false }
         guard !outbox.hasExpired(due) else { return true }
         outbox.timers.set(.externalStore, dueNanoseconds: due)
         return false
@@ -335,6 +357,10 @@ struct ExternalStore: Sendable {
         if self.isSalvagingIntactStore, context?.isCollecting != true {
             (self.isSalvagingIntactStore, self.listCall) = (false, nil)
             if self.headCall?.result == nil { self.headCall = nil }
+        }
+        if self.nextCheckNanoseconds.map(outbox.hasExpired) == true {
+            self.headCall = PendingCall(
+                call: self.queue.checksum.nextPage, created: outbox.now.clocks)
         }
         if let context, let due = self.nextCallNanoseconds, outbox.hasExpired(due) {
             self.lastCallNanoseconds = outbox.deadline(after: .zero)
@@ -366,7 +392,9 @@ struct ExternalStore: Sendable {
     private mutating func commit(after owned: Ownership, _ context: Context, _ outbox: inout Outbox)
     {
         invariant(self.headCall == nil, "V3: one commit is in flight")
-        if let loss = owned.loss { return self.commit(after: owned, loss, context, &outbox) }
+        if let loss = owned.loss, owned.stage == .serving {
+            return self.commit(after: owned, loss, context, &outbox)
+        }
         if !self.queue.hasUrgentWork, !self.renewals.isEmpty {
             // Heartbeats cause at most ten commits in each interval, in bursts of any size.
             let interval = self.lease.heartbeatInterval.wholeNanoseconds
@@ -378,26 +406,29 @@ struct ExternalStore: Sendable {
         var next = owned
         next.head.version = owned.version
         next.head.commitNumber += 1
-        next.head.ceiling = max(owned.head.ceiling, context.acceptor.highestCounter)
-        next.head.standbys = owned.standbys.sorted()
         if context.configuration.version == owned.version {
             next.head.leaseDuration = context.configuration.leaseDuration
             next.head.longestLeaseDuration = context.configuration.longestLeaseDuration
         }
-        if !commit.puts.isEmpty || !commit.deletes.isEmpty
-            || next.head.leaseDuration != owned.head.leaseDuration
-            || next.head.standbys != owned.head.standbys
-        {
-            next.head.lastChange = next.head.commitNumber
-        }
-        let cannotLoad = self.listCall?.failureCount ?? 0 > 8
         // mutant v10UploadIsMarked: false
         if owned.stage == .creating || self.queue.isUploading {
-            next.head.state = owned.head.state == .diverged ? .diverged : .uploading
-        } else if !context.isWillingToVote || cannotLoad {
-            next.head.state = .leaving
-        } else {
-            next.head.state = self.isIsolated ? .isolated : .serving
+            next.head.state = owned.head.state == .incomplete ? .incomplete : .uploading
+        } else if owned.stage != .loading, owned.loss == nil {
+            next.head.state =
+                !context.isWillingToVote ? .leaving : self.isIsolated ? .isolated : .serving
+            next.head.recordTakeover(owned.takeoverVersion)
+            (next.head.standbys, next.head.checksum) = (
+                owned.standbys.sorted(), self.queue.checksum.total
+            )
+            if next.head.checksum != owned.head.checksum
+                || next.head.leaseDuration != owned.head.leaseDuration
+                || next.head.standbys != owned.head.standbys
+            {
+                next.head.lastChange = next.head.commitNumber
+            }
+        }
+        if owned.stage != .loading {
+            next.head.ceiling = max(owned.head.ceiling, context.acceptor.highestCounter)
         }
         commit.head = next.head.bytes
         self.headCall = PendingCall(call: .commit(commit), result: next, created: outbox.now.clocks)
@@ -419,24 +450,34 @@ struct ExternalStore: Sendable {
         _ outbox: inout Outbox
     ) -> [Output] {
         if case .failure = result { self.statistics.failureCount += 1 }
-        if id == self.listCall?.attempt?.id { return self.receivePage(result, &outbox) }
+        if id == self.listCall?.attempt?.id { return self.receivePage(result, context, &outbox) }
         guard let pending = self.headCall, let attempt = pending.attempt, attempt.id == id else {
             return []
+        }
+        let latency = outbox.now.clocks.voterElapsed(since: attempt.start)
+        switch pending.call {
+        case .list:
+            self.checkRows(try? result.get(), latency: latency, outbox)
+            return []
+        case .trialWrite:
+            self.endTrial(succeeded: (try? result.get()) != nil, latency: latency, outbox)
+            return []
+        case .readHead, .commit: break
         }
         let response: StoreResponse
         switch result {
         case .success(let success): response = success
-        case .failure(let error): return self.handleFailure(error, of: pending, &outbox)
+        case .failure(let error): return self.handleFailure(error, &outbox)
         }
-        self.headCall = nil
-        self.isStalled = self.ownership?.loss != nil
-        let latency = outbox.now.clocks.voterElapsed(since: attempt.start)
         (self.statistics.latency, self.statistics.warning) = (latency, response.warning)
         // mutant v3ReturnedHeadDecides: pending.result != nil
         let isCommitted = pending.result != nil && response.head == pending.result?.head.bytes
+        if !isCommitted, let context, self.remainsVoter(despite: response.head, context, &outbox) {
+            return []
+        }
+        self.headCall = nil
+        self.isStalled = self.ownership?.loss != nil
         guard isCommitted, let result = pending.result else {
-            // mutant v13LossIsRepaired: false
-            if self.startRepair(over: response.head, after: pending, outbox) { return [] }
             let outputs: [Output] = self.ownership == nil ? [] : [.deposed]
             if self.ownership != nil { self.resign() }
             guard let context else { return self.continueCreation(over: response.head, &outbox) }
@@ -446,7 +487,7 @@ struct ExternalStore: Sendable {
         self.lastCommitNumber = result.head.commitNumber
         let estimate = max(min(latency, self.lease.hardDeadline), self.commitTime * 3 / 4)
         self.commitTime = .nanoseconds(estimate.wholeNanoseconds)
-        self.record(self.ownership?.loss == nil ? nil : .restored, &outbox)
+        self.record(self.ownership?.loss?.problem ?? self.failedTakeover?.problem, &outbox)
         guard self.ownership != nil else { return self.acquire(result, context, outbox) }
         self.raiseWatermark(to: result.head.watermark)
         // V7: a host has returned with a commit that was lost before this takeover.
@@ -463,7 +504,7 @@ struct ExternalStore: Sendable {
     }
 
     private mutating func handleFailure(
-        _ error: StoreError, of pending: PendingCall, _ outbox: inout Outbox
+        _ error: StoreError, _ outbox: inout Outbox
     ) -> [Output] {
         if let creation = self.creation, outbox.hasExpired(creation.deadlineNanoseconds) {
             (self.creation, self.headCall) = (nil, nil)
@@ -477,15 +518,21 @@ struct ExternalStore: Sendable {
         {
             self.isAfterOutage = true
         }
-        let lease = self.lease
         // mutant v3SameCommitIsRepeated: if self.ownership != nil { self.headCall = nil; return [] }
+        self.repeatHeadCall(outbox)
+        return []
+    }
+
+    mutating func repeatHeadCall(_ outbox: Outbox) {
+        guard let created = self.headCall?.created else { return }
+        let lease = self.lease
         self.headCall?.scheduleRetry(lease, outbox)
-        if outbox.now.clocks.voterElapsed(since: pending.created) > self.lease.hardDeadline {
+        self.queue.checksum.suspectRestore(lease, outbox)
+        if outbox.now.clocks.voterElapsed(since: created) > lease.hardDeadline {
             // No request still waits for a reply of this age, and further ones would accumulate.
             self.isStalled = self.ownership != nil
             self.queue.discardReplies()
         }
-        return []
     }
 
     // MARK: The watermark (V7)
@@ -495,12 +542,12 @@ struct ExternalStore: Sendable {
         // An adopted directory only suspects a loss, and marks the head itself.
         guard let watermark = self.watermark, !self.distrustsStore else { return nil }
         var report = StoreReport(watermark: watermark, commitTime: self.commitTime)
-        // A host whose 'engine' leads to another store would never promise.
+        // A host whose 'engine' leads to another store would never confirm a repair.
         let isMisdirected =
-            [.empty, .foreign].contains(self.statistics.problem)
+            self.reportedOutage == nil && [.empty, .foreign].contains(self.statistics.problem)
             && self.problemStart.map(now.voterElapsed(since:)) ?? .zero >= self.lease.leaseDuration
         report.isStandby = self.isActive && !isMisdirected
-        if self.ownership != nil {
+        if self.hasTakenOver {
             (report.outage, report.missingStandby) = (self.outage(at: now), self.missingStandby)
         }
         return report
@@ -556,7 +603,7 @@ struct ExternalStore: Sendable {
         }
         let start = self.problemStart ?? outbox.now.clocks
         self.problemStart = start
-        if problem != before, problem == .restored || problem == .empty {
+        if problem != before, problem.isLoss {
             self.isProblemLogged = false
         }
         guard self.isActive, !self.isProblemLogged,
@@ -568,6 +615,11 @@ struct ExternalStore: Sendable {
 }
 
 extension ExternalStore.Context {
+    var mayTakeOver: Bool {
+        !self.isDiskStalled && !self.isCollecting
+            && self.newestVersion == self.configuration.version
+    }
+
     var isWillingToVote: Bool { self.isMember && !self.hasDiskFailed && !self.isShuttingDown }
 }
 

@@ -16,6 +16,7 @@ extension Node {
             // While a recovery is written, the acceptor is reset and the configuration is the old one.
             isRecovering: self.isRecovering && !self.membership.isSealing,
             isCollecting: self.recovery.isCollecting,
+            hasLatestRows: self.isVoter && self.hasVoterRows && !self.areVoterRowsMarked,
             isMember: self.isMember(self.localVoter) && self.admissions.removedAt == nil,
             isDiskStalled: self.session.isDiskStalled,
             hasDiskFailed: self.session.hasDiskFailed(at: self.outbox.now.clocks)
@@ -51,7 +52,11 @@ extension Node {
     }
 
     mutating func receive(_ result: Result<StoreResponse, StoreError>, forStoreCall id: UInt64) {
+        let pageCount = self.externalStore.listing.pages.count
         let outputs = self.externalStore.receive(result, for: id, self.storeContext, &self.outbox)
+        if self.externalStore.listing.pages.count > pageCount {
+            self.recovery.extendDeadline(by: self.settings.requestTimeout, self.outbox)
+        }
         self.storeWatermark()
         self.session.reachesStore = self.externalStore.isReachable(at: self.now.clocks)
         for output in outputs {
@@ -66,15 +71,8 @@ extension Node {
             case .deposed:
                 self.discardReplies()
                 self.reconfiguration.endTransfer()
-            case .loaded(let rows, let head, let isLast): self.load(rows, head, isLast: isLast)
-            case .salvaged(let rows, let head, let isLast):
-                let mark = ReplicaFreshnessMark(
-                    version: head.version, floor: head.ceiling, time: self.wall)
-                self.recovery.add(
-                    storeRows: rows, mark: mark, hasDiverged: head.state == .diverged,
-                    isLast: isLast,
-                    timeout: self.settings.requestTimeout, self.outbox)
-                self.commitRecoveryIfReady()
+            case .salvaged(let rows, let head, let isComplete):
+                self.salvage(rows, head, isComplete: isComplete)
             case .replies(let replies):
                 for reply in replies { self.send(reply) }
                 if self.quorumHistory.lostAt != nil { self.updateQuorumState() }
@@ -136,10 +134,12 @@ extension Node {
 
     private mutating func storeWatermark() {
         guard let watermark = self.externalStore.popUnstoredWatermark() else { return }
+        // V13: the local rows may lack a commit that this process has not made.
+        let mark = self.externalStore.hasTakenOver ? [] : self.markFormerVoterRows()
         let number = self.acceptor.nextWrite()
         self.externalStore.watermarkWrite = number
         // mutant v7WatermarkIsStored: self.write([], number: number)
-        self.write([.storeWatermark(watermark)], number: number)
+        self.write(mark + [.storeWatermark(watermark)], number: number)
     }
 
     mutating func reconfigureExternalStore(with configuration: ClusterConfiguration) {
@@ -186,27 +186,37 @@ extension Node {
         switch owned.stage {
         case .creating where self.isRecovering: return true
         case .creating: self.didActivateOnEngine()
+        case .acquired where owned.loss != nil:
+            self.externalStore.ownership?.stage = .loaded
+            self.activateLoadedRows()
         case .acquired:
             self.reconfiguration.endTransfer()
             // mutant v4LocalRowsNeverCount: ()
             self.applyPageAction(.reset([]))
-            self.externalStore.startListing(self.outbox)
-        case .loading, .loaded, .serving: break
+            self.externalStore.ownership?.stage = .copying
+            self.copyLoadedRows()
+        case .loading, .copying, .loaded, .serving: break
         }
         return false
     }
 
-    private mutating func load(_ rows: [RegisterRow], _ head: StoreHead, isLast: Bool) {
+    /// Stores one page of the verified rows, and drops all others after the last one.
+    mutating func copyLoadedRows() {
+        guard let owned = self.externalStore.ownership, owned.stage == .copying else { return }
+        let rows = self.externalStore.listing.pages.removeFirst()
         // mutant v4RowsAreLoaded: rows.map { self.acceptor.row(of: $0.register) ?? $0 }
         let loaded = rows
         self.applyPageAction(.store(loaded))
         // Every row in the store is chosen. The members and sessions are needed at once, and the
         // ballot scan learns the rest.
         for row in rows where !row.register.isKeyOrEntry { self.learn(row.register, row.accepted) }
-        guard isLast else { return }
+        guard self.externalStore.listing.pages.isEmpty else {
+            return self.outbox.setTimer(.copyLoadedRows, after: .nanoseconds(1))
+        }
+        self.externalStore.ownership?.stage = .loaded
         self.reconfiguration.staleRowScan = Reconfiguration.StaleRowScan(
             mark: ReplicaFreshnessMark(
-                version: head.version - 1, floor: head.ceiling, time: self.wall))
+                version: owned.version - 1, floor: owned.head.ceiling, time: self.wall))
         self.dropStaleRows()
     }
 
@@ -299,7 +309,7 @@ extension Node {
     ///
     /// It also drops the standbys that are no longer members, and finds one that it cannot reach.
     mutating func checkIsolation() {
-        guard self.externalStore.ownership != nil else { return }
+        guard self.externalStore.hasTakenOver else { return }
         self.outbox.setTimer(.isolationCheck, after: self.settings.lease.heartbeatInterval / 2)
         var balance = 0
         for host in self.hosts where self.learner.sessions[host]?.record.isOpen == true {
@@ -323,9 +333,34 @@ extension Node {
     ///
     /// A voter that waits to repair the store has them all (V13).
     var canSalvageStore: Bool {
-        self.externalStore.ownership == nil
-            && [.restored, .notStandby].contains(
+        !self.externalStore.hasTakenOver
+            && [.restored, .notStandby, .mismatched, .incomplete].contains(
                 self.externalStore.health(at: self.now.clocks)?.problem)
+    }
+
+    /// Adds the rows of the store to a recovery.
+    ///
+    /// Of incomplete ones, only those count that are newer than the best copy (R11).
+    private mutating func salvage(_ rows: [RegisterRow], _ head: StoreHead, isComplete: Bool) {
+        guard isComplete || !self.recoverySources.isEmpty else {
+            return self.recovery.abort(.store(self.settings.engine, .mismatched), &self.outbox)
+        }
+        let mark = ReplicaFreshnessMark(version: head.version, floor: head.ceiling, time: self.wall)
+        var fork: SurvivorRowMerger.Fork?
+        if head.state == .diverged {
+            let known = self.externalStore.watermark?.takeoverVersion ?? 0
+            let isLatest = head.previousTakeoverVersion <= known && known < head.takeoverVersion
+            fork =
+                isLatest
+                ? .init(
+                    versions: min(head.takeoverVersion, head.version)...head.version,
+                    floor: head.takeoverCeiling)
+                : .init(versions: 0...UInt64.max, floor: 0)
+        }
+        self.recovery.add(
+            storeRows: rows, mark: isComplete ? mark : nil, ceiling: head.ceiling, fork: fork,
+            timeout: self.settings.requestTimeout, self.outbox)
+        self.commitRecoveryIfReady()
     }
 
     /// Returns a rejection if the cluster can continue without a recovery, or if this host cannot
@@ -338,7 +373,7 @@ extension Node {
             return self.refusalIfMajoritySurvives(without: lost, configuration)
         }
         switch health.problem {
-        case .restored, .empty, .notStandby:
+        case .restored, .empty, .notStandby, .mismatched, .incomplete:
             return self.quorum.isAvailable ? .storeIsIntact(configuration.engine) : nil
         case nil: return .storeIsIntact(configuration.engine)
         case let problem?: return .store(configuration.engine, problem)

@@ -28,6 +28,8 @@ struct StoreCommitQueue: Sendable {
     private var committing: [Reply] = []
     /// The rows that precede all entries, and the last one that a commit has taken.
     private var upload: (rows: Acceptor, last: RegisterID?)?
+    /// The checksum of the store's rows after the commit in flight.
+    var checksum = StoreChecksum()
 
     /// Whether the store lacks some of the rows of a new cluster (V10) or of a repair (V13).
     var isUploading: Bool { self.upload != nil }
@@ -70,6 +72,7 @@ struct StoreCommitQueue: Sendable {
                 guard registers.count < StoreCommit.rowLimit, size <= StoreCommit.byteLimit,
                     registers.insert(register).inserted
                 else { break taking }
+                self.checksum.set(row, for: register)
                 if let row {
                     commit.puts.append(row)
                 } else {
@@ -97,6 +100,7 @@ struct StoreCommitQueue: Sendable {
             size += stored.key.count + stored.value.count
             guard size <= StoreCommit.byteLimit else { return }
             commit.puts.append(stored)
+            self.checksum.set(stored, for: row.register)
             self.upload?.last = row.register
         }
         self.upload = page.last.map { (rows, $0) }

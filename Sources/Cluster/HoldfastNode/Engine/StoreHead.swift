@@ -16,17 +16,22 @@ package struct StoreHead: Hashable, Sendable {
         case uploading = 4
         /// The store has lost commits, so nothing is decided until a recovery (V7).
         case restored = 5
-        /// As `restored`, and the rows may be incomplete or from a history that has forked (V7, V10).
+        /// As `restored`, and the rows are from a history that has forked (V7).
         case diverged = 6
+        /// The voter is writing all rows again, and only its own host can finish that (V13).
+        case incomplete = 7
+        /// A host is loading the rows, and may never serve under this version (V4).
+        case loading = 8
 
-        package var needsRecovery: Bool { self == .restored || self == .diverged }
+        /// Whether only a repair or a recovery can follow.
+        package var isMarked: Bool { self == .restored || self == .diverged || self == .incomplete }
     }
 
     package var cluster: ClusterID
     /// The version of the configuration under which the voter responds.
     package var version: UInt64
     package var voter: ClusterConfiguration.Voter
-    /// Random bits that a process draws each time it acquires the head.
+    /// Random bits that a process draws each time it acquires the head, or 0 in the mark of a recovery.
     package var nonce: UInt64
     package var state: State
     /// The lease duration of the configuration, and its bound on all outstanding leases (M19).
@@ -43,6 +48,11 @@ package struct StoreHead: Hashable, Sendable {
     package var ceiling: UInt64 = 0
     /// The data directories that may take over from the voter, in sorted order (V12).
     package var standbys: [AcceptorID] = []
+    /// The sum of the checksums of all rows, or `nil` if they are known to be incomplete (V4).
+    package var checksum: UInt64?
+    /// The values that `takeoverVersion` and `ceiling` had before the latest takeover.
+    package var previousTakeoverVersion: UInt64 = 0
+    package var takeoverCeiling: UInt64 = 0
     /// The fields of a later release, which a rewrite keeps.
     var unknownFields = UnknownFields()
 
@@ -53,6 +63,14 @@ package struct StoreHead: Hashable, Sendable {
         StoreWatermark(
             cluster: self.cluster, commitNumber: self.lastChange,
             takeoverVersion: self.takeoverVersion, takeoverCommit: self.takeoverCommit)
+    }
+
+    /// Records the takeover with a version, unless that has been done.
+    mutating func recordTakeover(_ version: UInt64) {
+        guard version > self.takeoverVersion else { return }
+        (self.previousTakeoverVersion, self.takeoverCeiling) = (self.takeoverVersion, self.ceiling)
+        (self.takeoverVersion, self.takeoverCommit) = (version, self.lastChange + 1)
+        self.lastChange = self.commitNumber
     }
 
     /// Returns the configuration that this head stands for, given any other one of its cluster.
@@ -71,11 +89,11 @@ package struct StoreHead: Hashable, Sendable {
 }
 
 extension StoreHead {
-    private static let format: UInt8 = 3
+    private static let format: UInt8 = 4
 
     /// The encoded head: a format version, followed by the fields in order.
     package var bytes: [UInt8] {
-        var out = ByteWriter(reserving: 128)
+        var out = ByteWriter(reserving: 192)
         out.write(Self.format)
         out.write(self.cluster)
         out.write(self.version)
@@ -91,6 +109,9 @@ extension StoreHead {
         out.write(self.takeoverCommit)
         out.write(self.ceiling)
         out.write(list: self.standbys) { $0.write($1) }
+        out.write(self.checksum) { $0.write($1) }
+        out.write(self.previousTakeoverVersion)
+        out.write(self.takeoverCeiling)
         out.write(self.unknownFields)
         return out.bytes
     }
@@ -114,6 +135,9 @@ extension StoreHead {
             standbys: try input.list(limit: Limits.listedHostCount) { (r) throws(WireFormatError) in
                 try r.identifier()
             })
+        self.checksum = try input.optional { (r) throws(WireFormatError) in try r.integer() }
+        self.previousTakeoverVersion = try input.counter()
+        self.takeoverCeiling = try input.counter()
         self.unknownFields = try input.finishWithUnknownFields()
     }
 }

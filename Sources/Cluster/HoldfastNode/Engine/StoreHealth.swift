@@ -17,6 +17,13 @@ package struct StoreHealth: Hashable, Sendable {
         case restored
         /// The voter has stopped committing, and its head does not name this host as a standby (V12).
         case notStandby
+        /// The rows do not have the checksum that the head names (V4).
+        case mismatched
+        /// The voter has not finished writing all rows again (V13).
+        case incomplete
+
+        /// Whether data is missing, so that it takes a restore, a repair or a recovery.
+        package var isLoss: Bool { [.empty, .restored, .mismatched, .incomplete].contains(self) }
     }
 
     /// A period in which nothing could be decided because of the store.
@@ -31,6 +38,8 @@ package struct StoreHealth: Hashable, Sendable {
     package var problemDuration = Duration.zero
     /// The time that the latest successful call took, or `nil` before the first one.
     package var latency: Duration?
+    /// The time that the voter's recent commits took (V11).
+    package var commitTime = Duration.zero
     /// The server's warning about the latest successful call, if any.
     package var warning: String?
     /// The number of commits that this agent has made.
@@ -57,6 +66,9 @@ extension StoreHealth.Problem {
         case .failed(let error): error.reason
         case .empty: "\(engine) has no data of this cluster"
         case .foreign: "\(engine) has the data of another cluster in this cluster's place"
+        case .mismatched:
+            "the rows in \(engine) do not match their checksum, as happens while a restore is incomplete"
+        case .incomplete: "the voter has not finished writing its data to \(engine)"
         case .notStandby:
             "this host cannot take over, because the voter has not recorded it as a standby"
         case .restored where engine == .postgresql:

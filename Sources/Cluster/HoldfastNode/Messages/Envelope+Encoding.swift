@@ -237,9 +237,10 @@ extension ByteWriter {
         case .storeInquiry(let attempt): self.writeHeader(.storeInquiry, attempt)
         case .storeInquiryResponse(let attempt): self.writeHeader(.storeInquiryResponse, attempt)
         case .standbyPromiseRequest(let attempt): self.writeHeader(.standbyPromiseRequest, attempt)
-        case .standbyPromise(let attempt, let seesLoss):
+        case .standbyPromise(let attempt, let seesLoss, let isTakingOver):
             self.writeHeader(.standbyPromise, attempt)
             self.write(seesLoss)
+            self.write(isTakingOver)
         case .amnesic: self.write(PeerMessageTag.amnesic.rawValue)
         case .clock(let wall, let zones, let wantsResponse, let clusterTime):
             self.write(PeerMessageTag.clock.rawValue)
@@ -491,7 +492,9 @@ extension ByteReader {
         case .watermarkResponse: return .watermarkResponse(attempt: try self.integer())
         case .standbyPromiseRequest: return .standbyPromiseRequest(attempt: try self.integer())
         case .standbyPromise:
-            return .standbyPromise(attempt: try self.integer(), seesLoss: try self.bool())
+            return .standbyPromise(
+                attempt: try self.integer(), seesLoss: try self.bool(),
+                isTakingOver: try self.bool())
         case .storeInquiry: return .storeInquiry(attempt: try self.integer())
         case .storeInquiryResponse: return .storeInquiryResponse(attempt: try self.integer())
         case .amnesic: return .amnesic

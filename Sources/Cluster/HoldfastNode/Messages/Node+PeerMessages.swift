@@ -91,9 +91,10 @@ extension Node {
                 .preCloseResponse, .preExpireResponse:
                 guard voter != nil else { continue }
             case .amnesic: return self.voterChange.recordAmnesia(envelope.acceptor, of: host)
-            case .standbyPromise(let attempt, let seesLoss):
+            case .standbyPromise(let attempt, let seesLoss, let isTakingOver):
                 return self.externalStore.recordPromise(
-                    attempt, seesLoss: seesLoss, of: envelope.acceptor, &self.outbox)
+                    attempt, seesLoss: seesLoss, isTakingOver: isTakingOver, of: envelope.acceptor,
+                    &self.outbox)
             default: break
             }
             self.dispatch(message, from: host, watermark: watermark)

@@ -148,7 +148,8 @@ package enum PeerMessage: Hashable, Sendable {
     /// Makes that promise.
     ///
     /// `seesLoss` means that the sender's latest read showed a store that has lost commits (V13).
-    case standbyPromise(attempt: UInt64, seesLoss: Bool)
+    /// Without `isTakingOver`, the sender will never serve under a swap that it has sent so far (V14).
+    case standbyPromise(attempt: UInt64, seesLoss: Bool, isTakingOver: Bool)
     /// Announces that the sender's disk has lost writes, so that the sender no longer votes (D4).
     case amnesic
 

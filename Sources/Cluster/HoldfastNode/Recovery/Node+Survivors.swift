@@ -190,7 +190,7 @@ extension Node {
         }
         guard unreachable.isEmpty else { return .unreachableMembers(unreachable) }
         // The other hosts have their leases from this one, which ends them (V12).
-        guard self.externalStore.ownership == nil else { return nil }
+        guard !self.externalStore.hasTakenOver else { return nil }
         // The lost voters are alive if another host still reaches them.
         return self.hosts.first { $0 != host && self.report(of: $0)?.hasQuorum == true }
             .map { .reachesQuorum($0) }

@@ -98,13 +98,16 @@ struct QuorumLossRecovery: Sendable {
 
     /// Adds a page of rows from a restored external store.
     mutating func add(
-        storeRows rows: [RegisterRow], mark: ReplicaFreshnessMark, hasDiverged: Bool, isLast: Bool,
-        timeout: Duration,
-        _ outbox: Outbox
+        storeRows rows: [RegisterRow], mark: ReplicaFreshnessMark?, ceiling: UInt64,
+        fork: SurvivorRowMerger.Fork?, timeout: Duration, _ outbox: Outbox
     ) {
-        self.add(rows, mark: mark, ceiling: mark.floor, timeout: timeout, outbox)
-        self.collection?.rows.hasDiverged = hasDiverged
-        if isLast { self.collection?.awaitsStore = false }
+        self.add(rows, mark: mark, ceiling: ceiling, timeout: timeout, outbox)
+        self.collection?.rows.fork = fork
+        self.collection?.awaitsStore = false
+    }
+
+    mutating func extendDeadline(by timeout: Duration, _ outbox: Outbox) {
+        self.add([], mark: nil, ceiling: 0, timeout: timeout, outbox)
     }
 
     private mutating func add(

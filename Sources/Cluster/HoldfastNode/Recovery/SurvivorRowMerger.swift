@@ -7,21 +7,26 @@ import HoldfastPaxos
 /// host with an older version therefore counts only if its ballot shows that it was written later.
 /// Any other such row may belong to a register that was deleted and garbage collected.
 struct SurvivorRowMerger: Sendable {
+    /// The versions that have started from a restored store, and the ceiling of that store (V7).
+    struct Fork: Sendable {
+        let versions: ClosedRange<UInt64>
+        let floor: UInt64
+    }
+
     private var versions: [UInt64: SortedMap<RegisterID, Accepted>] = [:]
-    private var newest: (version: UInt64, floor: UInt64) = (0, 0)
+    private var floors: [UInt64: UInt64] = [0: 0]
     /// The highest counter that any survivor has promised or accepted.
     private(set) var ceiling: UInt64 = 0
-    /// Whether the newest version may lack what an older one has chosen, so that all rows count (V7).
-    var hasDiverged = false
+    /// The versions that may lack what an older one has chosen, and so never count as the newest.
+    var fork: Fork?
 
     /// Adds the rows of a host with the given completeness mark.
     ///
     /// Without a mark, the version of the rows is unknown.
     mutating func add(_ rows: [RegisterRow], mark: ReplicaFreshnessMark?, ceiling: UInt64 = 0) {
         self.ceiling = max(self.ceiling, ceiling)
-        if let mark, mark.version >= self.newest.version {
-            let isSame = mark.version == self.newest.version
-            self.newest = (mark.version, isSame ? min(mark.floor, self.newest.floor) : mark.floor)
+        if let mark {
+            self.floors[mark.version] = min(mark.floor, self.floors[mark.version] ?? .max)
         }
         for row in rows {
             Self.keepNewest(
@@ -31,9 +36,13 @@ struct SurvivorRowMerger: Sendable {
     }
 
     var merged: SortedMap<RegisterID, Accepted> {
-        var merged = self.versions[self.newest.version] ?? SortedMap()
-        for version in self.versions.keys.sorted() where version < self.newest.version {
-            let floor = self.hasDiverged ? 0 : self.newest.floor
+        let newest = self.floors.keys.filter { self.fork?.versions.contains($0) != true }.max() ?? 0
+        var merged = self.versions[newest] ?? SortedMap()
+        for version in self.versions.keys.sorted() where version != newest {
+            var floor = self.floors[newest] ?? 0
+            if let fork = self.fork, fork.versions.contains(version) {
+                floor = min(floor, fork.floor)
+            }
             for (register, accepted) in self.versions[version] ?? SortedMap() {
                 // mutant r11OldRowsAreExcluded: true
                 guard accepted.ballot.counter > floor else { continue }

@@ -58,7 +58,8 @@ extension Node.TimerName {
             .reconcileVoters, .voterChange, .prefetchPage, .drainExpiry, .drainStep, .diskCheck,
             .rebalance,
             .deleteTombstones, .recovery, .backup,
-            .keyScanRetry, .replicaPoll, .replicaUpdate, .dropStaleRows, .evictTombstones,
+            .keyScanRetry, .replicaPoll, .replicaUpdate, .dropStaleRows, .copyLoadedRows,
+            .evictTombstones,
             .localKeyScanPage, .cacheAudit, .incrementalScan, .repair, .syncRetry, .waitingReaders,
             .ballotScan:
             false

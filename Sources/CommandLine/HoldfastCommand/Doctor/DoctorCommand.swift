@@ -82,7 +82,7 @@ struct DoctorCommand: ParsableCommand {
                 probe.leaseTermSeconds = status.session.leaseTermSeconds
                 probe.roundTripSeconds =
                     (hosts.compactMap(\.roundTripSeconds).max() ?? 0)
-                    + (status.engine?.latencySeconds ?? 0)
+                    + (status.engine?.commitSeconds ?? 0)
             }
             probe.containment = status.containment
             probe.problems = status.problems

@@ -263,7 +263,7 @@ enum EncodingSamples {
             .relay([]), .relay([0, 255]), .watermarkRequest(attempt: 19),
             .watermarkResponse(attempt: .max), .storeInquiry(attempt: 20),
             .storeInquiryResponse(attempt: 21), .standbyPromiseRequest(attempt: 22),
-            .standbyPromise(attempt: 23, seesLoss: true),
+            .standbyPromise(attempt: 23, seesLoss: true, isTakingOver: false),
             .clock(time, [], wantsResponse: true, clusterTime: time),
             .clock(
                 time, [TimeZoneFingerprint(name: "Europe/Berlin", fingerprint: .max)],

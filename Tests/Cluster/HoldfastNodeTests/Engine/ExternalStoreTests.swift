@@ -335,6 +335,99 @@ struct ExternalStoreTests {
         #expect(cluster.value(of: "x", at: c) == "1")
     }
 
+    private static let rowOfX = EntryID(key: key("x")).register.storeKey
+
+    @Test(
+        "The voter finds a row that is missing, changed or added, and no lease ends (V15)",
+        arguments: 0...2)
+    func damagedRow(kind: Int) throws {
+        var cluster = try self.cluster()
+        cluster.set("x", to: "1", at: a)
+        let intact = try #require(cluster.store[Self.rowOfX])
+        cluster.store[kind == 2 ? [1] : Self.rowOfX] = kind == 0 ? nil : intact.dropLast() + [7]
+        self.expectLeases(&cluster, for: .seconds(30))
+        #expect(cluster.store[Self.rowOfX] == intact && cluster.store[[1]] == nil)
+    }
+
+    enum Remedy: CaseIterable { case restoreEnds, voterReturns, recovery }
+
+    @Test(
+        "A standby serves no rows that do not match, and keeps its own (V4)",
+        arguments: Remedy.allCases)
+    func halfRestored(remedy: Remedy) throws {
+        var cluster = try self.cluster(standbys: 1)
+        cluster.set("x", to: "1", at: a)
+        cluster.run(for: .seconds(2))
+        cluster.crashAgent(a)
+        let row = exchange(&cluster.store[Self.rowOfX], with: nil)
+        cluster.run(for: .seconds(15))
+        #expect(self.health(cluster, b)?.problem == .mismatched && !cluster.isServing(b))
+        switch remedy {
+        case .restoreEnds: cluster.store[Self.rowOfX] = row
+        case .voterReturns: cluster.start(a)
+        case .recovery: try cluster.changeMembership(.recover(lost: [a]), at: b)
+        }
+        cluster.run(for: .seconds(15))
+        #expect(cluster.value(of: "x", at: c) == "1" && cluster.store[Self.rowOfX] != nil)
+    }
+
+    @Test("A restarted voter resumes its repair, however often it is interrupted (V13)")
+    func interruptedRepair() throws {
+        var cluster = try self.cluster()
+        let snapshot = cluster.store
+        cluster.set("x", to: "1", at: a)
+        (cluster.store, cluster.commitTime) = (snapshot, .milliseconds(100))
+        let lastChange = try self.head(cluster).lastChange
+        for state in [StoreHead.State.restored, .loading, .incomplete, .loading, .incomplete] {
+            let isReached = cluster.run(
+                until: {
+                    (try? self.head($0)).map { $0.state == state && $0.lastChange > lastChange }
+                        == true
+                },
+                within: .seconds(15))
+            try #require(isReached)
+            cluster.crashAgent(a)
+            cluster.start(a)
+        }
+        cluster.run(for: .seconds(15))
+        cluster.crashMachine(a)
+        cluster.run(for: .seconds(5))
+        #expect(cluster.value(of: "x", at: c) == "1")
+    }
+
+    @Test(
+        "The voter outlasts an empty store, and repairs a copy from before its takeover (V13, V14)")
+    func copyOfEarlierVoter() throws {
+        var cluster = try self.cluster(standbys: 1)
+        let snapshot = cluster.store
+        cluster.cutFromStore = [a]
+        cluster.run(for: .seconds(6))
+        cluster.set("x", to: "1", at: b)
+        (cluster.store, cluster.cutFromStore) = (.init(), [])
+        self.expectLeases(&cluster, for: .seconds(15))
+        cluster.store = snapshot
+        self.expectLeases(&cluster, for: .seconds(10))
+        #expect(try self.head(cluster).voter.host == b && cluster.store[Self.rowOfX] != nil)
+    }
+
+    @Test("After a fork, a recovery takes the new rows of both histories, and no deleted one (R11)")
+    func mergeOfFork() {
+        var merger = SurvivorRowMerger()
+        func add(version: UInt64, floor: UInt64, _ rows: [String: UInt64]) {
+            merger.add(
+                rows.map {
+                    RegisterRow(
+                        register: .key(key($0)),
+                        accepted: Accepted(ballot: Ballot(counter: $1, incarnation: 1), value: [1]))
+                }, mark: .init(version: version, floor: floor, time: WallTime(milliseconds: 0)))
+        }
+        add(version: 1, floor: 0, ["deleted": 5])
+        add(version: 2, floor: 30, ["kept": 7])
+        add(version: 3, floor: 10, ["deleted": 5, "forked": 11])
+        merger.fork = .init(versions: 3...3, floor: 10)
+        #expect(merger.merged.map(\.key.key) == ["forked", "kept"])
+    }
+
     @Test("The voter does not repair a head that another host has marked for a restore (V13, R4)")
     func repairDuringRestore() throws {
         var cluster = try self.cluster(standbys: 0)
@@ -343,6 +436,7 @@ struct ExternalStoreTests {
         (marked.state, marked.voter) = (
             .restored, .init(host: name("z"), acceptor: marked.voter.acceptor)
         )
+        marked.nonce = 0
         _ = try cluster.store.perform(
             .commit(StoreCommit(expected: cluster.store.head, head: marked.bytes)))
         cluster.run(for: .seconds(5))

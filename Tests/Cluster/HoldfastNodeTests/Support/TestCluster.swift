@@ -519,7 +519,10 @@ struct TestCluster {
                 return try self.store.perform(request.call)
             }
             let delay: Duration =
-                if case .commit = request.call { self.commitTime } else { .milliseconds(2) }
+                switch request.call {
+                case .commit, .trialWrite: self.commitTime
+                case .readHead, .list: .milliseconds(2)
+                }
             let outcome =
                 delay < request.timeout
                 ? result : .failure(StoreError("it is slow", advice: "wait"))

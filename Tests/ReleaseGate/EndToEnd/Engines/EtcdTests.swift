@@ -219,6 +219,18 @@ extension EndToEndTests {
             }
         }
 
+        @Test(
+            "Jobs and locks run through the restore of a snapshot, which loses nothing (V13, V14)")
+        func restoredWhileRunning() throws {
+            try Cluster.runFormed(Self.options(2)) { cluster in
+                let etcd = try #require(cluster.etcd)
+                try cluster.checkStoreRestore(save: etcd.saveSnapshot) {
+                    try etcd.restoreSnapshot()
+                    try etcd.start()
+                }
+            }
+        }
+
         @Test("Hosts that start after a restore run nothing until a recovery (V7)")
         func restoredWhileDown() throws {
             try Cluster.runFormed(Self.options(2)) { cluster in

@@ -149,6 +149,24 @@ extension EndToEndTests {
             }
         }
 
+        @Test(
+            "Jobs and locks run through the restore of a dump, which loses nothing (V13 to V15)",
+            arguments: [
+                "pg_restore --clean -d ops dump",
+                "psql -c 'DROP SCHEMA holdfast CASCADE'; sleep 8; pg_restore -f - dump "
+                    + "| sed '/^COPY .*holdfast_rows/i SELECT pg_sleep(3);' | psql -v ON_ERROR_STOP=1",
+            ])
+        func restoredDump(script: String) throws {
+            try Cluster.runFormed(.init(size: 2, postgresql: .init())) { cluster in
+                let database = try #require(cluster.postgresql)
+                try cluster.checkStoreRestore {
+                    try database.runPrograms("pg_dump -Fc -f dump")
+                } restore: {
+                    try database.runPrograms(script)
+                }
+            }
+        }
+
         @Test("While commits wait for a standby, none counts and the connections stay few")
         func missingStandby() throws {
             try Cluster.runFormed(.init(size: 2, postgresql: .init(hasStandby: true))) { cluster in

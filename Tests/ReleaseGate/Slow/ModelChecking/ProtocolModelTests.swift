@@ -78,11 +78,12 @@ struct ProtocolModelTests {
     // MARK: - Bugs that the checker must detect
 
     @Test(
-        "The checker detects the removal of each clause of V12",
+        "The checker detects the removal of each clause of V12 to V14",
         arguments: OutageModel.Clause.allCases)
     func outageClauses(clause: OutageModel.Clause) {
-        let model = OutageModel(OutageModel.Bounds.small[0].1, without: clause)
-        #expect(Self.findViolation(model)?.message.hasPrefix("I6: ") == true)
+        let (invariant, bounds) = clause.counterexample
+        let violation = Self.findViolation(OutageModel(bounds, without: clause))
+        #expect(violation?.message.hasPrefix(invariant + ": ") == true)
     }
 
     @Test("The checker detects two proposers that share an incarnation (P2)")

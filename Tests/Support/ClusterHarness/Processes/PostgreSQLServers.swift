@@ -198,6 +198,14 @@ final class PostgreSQLServers {
                 + "-p \(server.port) -d \(database) " + commands.joined(separator: " "))
     }
 
+    /// Runs a script in which PostgreSQL's programs connect to the primary as the superuser.
+    func runPrograms(_ script: String) throws {
+        let home = self.primary.home
+        try self.shell(
+            "cd \(home); export PATH=\(Self.programs):$PATH PGHOST=\(home) PGPORT=\(self.primary.port) "
+                + "PGUSER=postgres PGDATABASE=ops; \(script)")
+    }
+
     /// Changes a setting of the primary, or resets it if `value` is `nil`.
     func set(_ name: String, to value: String?) throws {
         let change = value.map { "SET \(name) = '\($0)'" } ?? "RESET \(name)"

@@ -44,8 +44,10 @@ struct SimulatedStore: Sendable {
     var episode: Episode?
     /// The cluster whose acknowledged changes the store has lost (I31).
     var damagedCluster: ClusterID?
-    /// The nonce of the last voter before the latest loss, which alone may repair it (V13).
-    var repairer: UInt64?
+    /// The last voter before the latest loss, which alone may repair it (V13).
+    var repairer: ClusterConfiguration.Voter?
+    /// The rows that the current repair has written.
+    var uploadedRows: [StoreRow] = []
     /// The time of that loss.
     var lostAt = VirtualTime.zero
     /// Whether a repair has been completed that the operator has not seen yet.

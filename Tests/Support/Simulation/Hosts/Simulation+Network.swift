@@ -246,7 +246,7 @@ extension PeerMessage {
         case .storeInquiry(let attempt): "store inquiry \(attempt)"
         case .storeInquiryResponse(let attempt): "store inquiry response \(attempt)"
         case .standbyPromiseRequest(let attempt): "promise request \(attempt)"
-        case .standbyPromise(let attempt, _): "standby promise \(attempt)"
+        case .standbyPromise(let attempt, _, _): "standby promise \(attempt)"
         case .clock(let wall, _, _, _): "clock \(wall.milliseconds)"
         }
     }

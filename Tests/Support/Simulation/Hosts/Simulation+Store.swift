@@ -44,7 +44,7 @@ extension Simulation {
         }
         var delay = self.drawStoreDelay()
         let slowness = self.store.slowness
-        if case .commit = request.call, self.now < slowness.until,
+        if request.call.isWrite, self.now < slowness.until,
             self.random.chance(slowness.share)
         {
             if slowness.isVisible {
@@ -72,8 +72,8 @@ extension Simulation {
                 if isAwaited { self.failStoreCall(call) }
                 return
             }
-            downUntil = max(downUntil, self.store.readOnlyUntil)
         }
+        if call.request.call.isWrite { downUntil = max(downUntil, self.store.readOnlyUntil) }
         guard call.generation == self.store.generation,
             max(downUntil, self.store.cutUntil[call.host] ?? .zero) <= self.now
         else {
@@ -166,23 +166,37 @@ extension Simulation {
             host, "store",
             "commit \(head.commitNumber): version \(head.version), \(head.state), "
                 + "\(commit.puts.count) puts, \(commit.deletes.count) deletes")
-        if head.state == .diverged, commit.deletesAllRows { self.checkRepair(head, by: host) }
-        guard !head.state.needsRecovery else {
-            if self.store.generation == 0, previous?.state != .uploading {
+        if head.state == .incomplete, commit.deletesAllRows { self.checkRepair(head, by: host) }
+        if head.state.isMarked || head.checksum == nil, head.voter.host == self.names[host],
+            self.store.episode != nil, !self.store.arrivingRows.contains(where: \.row.key.isEmpty),
+            head.commitNumber != previous?.commitNumber, self.drawsStoreFault(0.1)
+        {
+            // The same host resumes an interrupted repair.
+            self.store.episode = .init(
+                until: self.now + self.settings.lease.leaseDuration * 2, freezes: .max)
+            self.killAgent(host)
+            self.restartAgent(
+                host, after: self.random.duration(upTo: self.settings.lease.leaseDuration))
+        }
+        if commit.deletesAllRows { self.store.uploadedRows = [] }
+        guard !head.state.isMarked else {
+            self.store.uploadedRows += commit.puts
+            if self.store.generation == 0, previous?.checksum != nil {
                 self.checker.fail(.defect, "an intact store is marked")
             }
             return
         }
         var puts = commit.puts
-        if previous?.state == .diverged, previous?.nonce == head.nonce {
+        if previous?.state == .incomplete, previous?.nonce == head.nonce {
             self.statistics.repairs += 1
             (self.store.damagedCluster, self.store.isRepaired) = (nil, true)
-            puts = self.store.current.allRows
+            // Rows of a restore may have arrived among them, and are not chosen again.
+            puts = self.store.uploadedRows + puts
         }
-        if head.cluster == self.store.damagedCluster {
+        if head.cluster == self.store.damagedCluster, head.checksum != nil {
             self.checker.fail(.lossIsNoticed, "\(self.names[host]) commits after a loss of changes")
         }
-        if head.state != .uploading, let previous, previous.nonce != head.nonce {
+        if head.state == .loading, let previous, previous.nonce != head.nonce {
             self.statistics.takeovers += 1
             self.checker.recordTakeover(head)
             if head.voter != previous.voter, !previous.standbys.contains(head.voter.acceptor) {
@@ -190,6 +204,7 @@ extension Simulation {
                     .leaseIsCovered, "\(self.names[host]) takes over, but is no standby")
             }
         }
+        if head.state != .loading { self.checker.completeTakeover(head.takeoverVersion, by: host) }
         self.store.standbys[host] = head.standbys
         self.store.committed.ceiling = max(self.store.committed.ceiling, head.ceiling)
         let vote = MembershipCheckerState.Vote(
@@ -197,8 +212,8 @@ extension Simulation {
             coversAllRows: previous?.state == .uploading)
         for row in puts.compactMap({ try? RegisterRow($0) }) {
             let known = self.store.committed.registers[row.register]?.ballot
-            // A repair writes all rows again.
-            if self.store.isRepaired, known == row.accepted.ballot { continue }
+            // A repair or a repeated commit writes rows again.
+            if previous?.state != .uploading, known == row.accepted.ballot { continue }
             if known.map({ $0 < row.accepted.ballot }) ?? true {
                 self.store.committed.registers[row.register] = row.accepted
             }
@@ -209,8 +224,8 @@ extension Simulation {
 
     /// Checks that only the last voter repairs a loss, and only after every standby has responded (I31).
     private mutating func checkRepair(_ head: StoreHead, by host: Int) {
-        guard
-            head.nonce != self.store.repairer
+        guard head.cluster == self.store.damagedCluster,
+            head.voter != self.store.repairer
                 || head.standbys.contains(where: {
                     self.store.lastPromise[$0] ?? .zero < self.store.lostAt
                 })
@@ -353,7 +368,9 @@ extension Simulation {
             self.checker.fail(.storeIsHarmless, "a standby that is no faster replaced the voter")
         }
         guard self.now > episode.until + lease * 2 else { return }
-        if self.store.head?.state == .serving, self.store.damagedCluster != self.store.head?.cluster
+        if self.store.head?.state == .serving,
+            self.store.damagedCluster != self.store.head?.cluster,
+            self.store.head?.checksum == self.store.current.allRows.checksum
         {
             self.store.episode = nil
         } else if self.now > episode.until + lease * 6 {
@@ -474,7 +491,7 @@ extension Simulation {
     }
 
     private mutating func restoreStore(_ state: MemoryStore) {
-        (self.store.repairer, self.store.lostAt) = (self.store.head?.nonce, self.now)
+        (self.store.repairer, self.store.lostAt) = (self.store.head?.voter, self.now)
         self.store.isRepaired = false
         self.store.restore(state)
     }
@@ -527,4 +544,8 @@ extension Simulation {
                 && self.isMember($0)
         }
     }
+}
+
+extension StoreCall {
+    fileprivate var isWrite: Bool { if case .commit = self { true } else { self == .trialWrite } }
 }

@@ -38,6 +38,8 @@ struct MembershipCheckerState: Sendable {
     var first: ClusterConfiguration?
     /// The chosen configurations after the first, by version.
     var successors: [UInt64: ClusterConfiguration] = [:]
+    /// The configurations of all swaps of the head, each of which is chosen once its voter stores it (V4).
+    var swaps: [ClusterConfiguration] = []
 
     /// The newest chosen configuration, even if no host knows that it is chosen.
     var newest: ClusterConfiguration? {
@@ -116,6 +118,7 @@ extension InvariantChecker {
             self.membership.successors = self.membership.successors.filter { $0.key < version }
             self.membership.successors[version] = configuration
         }
+        self.completeTakeover(version, by: host)
         let known = version == 1 ? self.membership.first : self.membership.successors[version]
         if version == 1, known == nil { self.membership.first = configuration }
         guard version > 1 || known != nil, known != configuration else { return }
@@ -130,7 +133,16 @@ extension InvariantChecker {
         if head.version <= newest.version {
             self.fail(.oneConfiguration, "\(head.voter.host) takes over as version \(head.version)")
         }
-        self.membership.successors[head.version] = head.configuration(like: newest)
+        self.membership.swaps.append(head.configuration(like: newest))
+    }
+
+    /// Records that a host has stored or committed the version of its own swap.
+    mutating func completeTakeover(_ version: UInt64, by host: Int) {
+        guard self.membership.successors[version] == nil else { return }
+        let (name, cluster) = (self.names[host], self.membership.newest?.cluster)
+        self.membership.successors[version] = self.membership.swaps.last {
+            $0.version == version && $0.voters[0].host == name && $0.cluster == cluster
+        }
     }
 
     /// Checks that a configuration has exactly one chosen successor (M1).

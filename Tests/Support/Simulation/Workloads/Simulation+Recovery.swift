@@ -308,10 +308,12 @@ extension Simulation {
 
     /// Sometimes marks the head of the external store, and returns the requests that restore its rows.
     private mutating func drawRestoreFromStore(on host: Int) -> [NodeRequest]? {
-        guard var head = self.store.head, head.state != .uploading, self.random.chance(0.5),
+        guard var head = self.store.head, head.checksum == self.store.current.allRows.checksum,
+            self.random.chance(0.5),
             let page = try? self.store.current.perform(.list(after: [], limit: .max))
         else { return nil }
-        if !head.state.needsRecovery { head.state = .restored }
+        if !head.state.isMarked { head.state = .restored }
+        head.nonce = 0
         head.voter = .init(host: self.names[host], acceptor: self.hosts[host].disk.durable.acceptor)
         _ = try? self.store.current.perform(
             .commit(StoreCommit(expected: page.head, head: head.bytes)))
