@@ -22,6 +22,10 @@
   ansible.builtin.meta: end_host
   when: holdfast_ping is unreachable
 
+- name: Share the salt for the names of environment files
+  ansible.builtin.include_tasks: salt.yaml
+  when: holdfast_applications | length > 0
+
 # A host can get jobs as soon as it has joined, so their files come first.
 - name: Install the applications
   ansible.builtin.include_tasks: application.yaml

@@ -28,8 +28,14 @@ holdfast_new_release: /opt/{{ application.name }}/.new
 
 # Other secrets get another file. That restarts the jobs, a rollback returns to the earlier secrets, and
 # a host that has missed a deployment cannot run the jobs with outdated ones.
+# The name is part of the job's definition. Without the salt, a reader of a backup could test guesses of a password.
 holdfast_env_file: >-
-  /etc/{{ application.name }}/env.{{ (application.env | default({}) | dictsort | to_json | hash('sha256'))[:12] }}
+  /etc/{{ application.name }}/env.{{
+  ([holdfast_salts[0], application.env | default({}) | dictsort] | to_json | hash('sha256'))[:12] }}
+holdfast_salt_file: /etc/holdfast-env-salt
+holdfast_salts: >-
+  {{ groups[holdfast_group] | map('extract', hostvars) | selectattr('holdfast_salt', 'defined')
+  | map(attribute='holdfast_salt') | list }}
 
 # Prints a checksum of the files in the current directory.
 holdfast_checksum: find . -type f -print0 | LC_ALL=C sort -z | xargs -0r sha256sum | sha256sum
