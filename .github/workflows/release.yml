@@ -88,6 +88,7 @@ jobs:
             [ "$tag" = "$GITHUB_REF_NAME" ] ||
               gh release download "$tag" --dir "earlier/$tag" --pattern '*.deb' --pattern 'SHA256SUMS*'
           done
+      - run: sudo apt-get update && sudo apt-get install -y rpm
       - name: Sign
         env:
           KEY: ${{ secrets.SIGNING_KEY }}

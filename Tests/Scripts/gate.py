@@ -175,7 +175,7 @@ def debian_packages(phase):
         "budgets": "valgrind",
         "install": machines + "curl rpm",
         "release": machines + "ansible-core ansible-lint apt-utils curl gnupg openssh-client openssh-server "
-                              "postgresql-15 python3-apt python3-venv sudo",
+                              "postgresql-15 python3-apt python3-venv rpm sudo",
         "limits": "binutils busybox-static cpio qemu-system-x86 systemd",
         "interfaces": "chromium curl python3-venv python3-pytest golang-go mypy",
     }.get(phase, "").split()
