@@ -75,7 +75,8 @@ extension RecordSamples {
             nonce: 4, state: .serving, leaseDuration: .seconds(5),
             longestLeaseDuration: .seconds(6), commitNumber: 12,
             lastChange: 11, takeoverVersion: 2, takeoverCommit: 7, ceiling: 99,
-            standbys: [self.nonce], checksum: 13, previousTakeoverVersion: 1, takeoverCeiling: 14)
+            standbys: [self.nonce], checksum: 13, storedChange: 10,
+            takeovers: [.init(version: 2, ceiling: 14)])
         return StoreHead.State.allCases.map {
             head.state = $0
             return EncodedSample("\($0)", head, head.bytes, StoreHead.init(bytes:))

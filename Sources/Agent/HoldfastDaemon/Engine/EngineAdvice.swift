@@ -140,9 +140,9 @@ struct EngineAdvice {
         if problem == .empty, self.status.quorum.awaitsStore {
             return (
                 cause,
-                "restore any backup of \(self.engine), which \(self.voter) then brings up to date, or check that "
+                "restore the latest backup of \(self.engine), which \(self.voter) then brings up to date, or check that "
                     + "'engine' names the right store. Meanwhile, \(NodeStatus.Quorum.outageEffect). If there is "
-                    + "no backup, run 'holdfast recover' on \(self.voter), which keeps the data but ends all runs."
+                    + "none since the last recovery, run 'holdfast recover' on \(self.voter), which keeps the data but ends all runs."
             )
         }
         guard self.status.quorum.awaitsStore else {
@@ -226,7 +226,7 @@ struct EngineAdvice {
             "the voter repairs this as soon as it and every standby reach the store; check "
                 + "'holdfast status' on each"
         case .mismatched:
-            "let the restore finish, or start the last voter, which writes its own data there again"
+            "let the restore finish, or start the last voter if it is down, which writes its own data there again"
         case .incomplete: "keep the voter running, or start it again, so that it can finish"
         case .notStandby: "start or reconnect the voter or a standby"
         case .empty:

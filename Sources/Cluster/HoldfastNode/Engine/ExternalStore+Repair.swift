@@ -139,6 +139,7 @@ extension ExternalStore {
         var (next, found) = (owned, owned.head)
         var commit = StoreCommit(expected: found.bytes, head: [])
         next.head = loss.head
+        next.head.storedChange = loss.head.lastChange
         next.head.commitNumber = max(found.commitNumber, loss.head.commitNumber) + 1
         // mutant v13StandbysConfirm: true
         let isConfirmed = loss.unconfirmed.isEmpty && !self.lacksKnownChange(loss.head)
@@ -177,7 +178,8 @@ extension ExternalStore {
     func hasRows(of head: StoreHead, _ context: Context) -> Bool {
         // mutant v13RepairIsResumed: false
         context.hasLatestRows && !self.promiser.isRolledBack
-            && self.watermark == head.watermark && self.storedWatermark == head.watermark
+            && self.watermark == head.watermark && self.hasStoredLatestTakeover
+            && self.storedWatermark?.commitNumber ?? 0 >= head.storedChange
     }
 
     // MARK: Checking the rows (V15)
@@ -200,8 +202,9 @@ extension ExternalStore {
         }
         // A restore that is still in progress would overwrite the repair.
         guard self.queue.checksum.add(page.rows, latency: latency, lease, outbox),
-            let since = self.queue.checksum.mismatch?.since,
+            let (_, since, first) = self.queue.checksum.mismatch,
             now.voterElapsed(since: since) >= lease.leaseDuration
+                || now.voterElapsed(since: first) >= lease.leaseDuration * 3
         else { return }
         self.startRepair(of: Loss(head: head, start: now))
     }

@@ -83,12 +83,22 @@ extension ExternalStore {
                 self.record(nil, &outbox)
                 return []
             }
+            // Only the voter can find out that this swap was given up (V14).
+            if head.state == .loading, head.version > configuration.version, !context.isVoterSilent,
+                configuration.voters != [self.localVoter]
+            {
+                self.record(.restored, &outbox)
+                return []
+            }
             // A standby has taken over the restored store, if the head has a voter that is unknown here.
             let hasForked =
                 (head.state == .loading ? head.version : head.takeoverVersion) > self.watermark?
                 .takeoverVersion ?? 0
                 || head.version == configuration.version && configuration.voters != [head.voter]
-            self.mark(head, as: hasForked ? .diverged : .restored, outbox)
+            self.mark(
+                head,
+                as: hasForked && head.cluster == configuration.cluster ? .diverged : .restored,
+                outbox)
             return []
         }
         guard head.cluster == configuration.cluster else {

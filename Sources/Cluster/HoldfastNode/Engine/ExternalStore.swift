@@ -179,6 +179,8 @@ struct ExternalStore: Sendable {
     private(set) var storedWatermark: StoreWatermark?
     /// The local write that stores `storedWatermark`.
     var watermarkWrite: UInt64 = 0
+    /// An earlier such write and its change, which the head names once it is durable.
+    private var storingChange: (write: UInt64, number: UInt64) = (0, 0)
 
     /// How long the voter's recent commits have taken (V11).
     ///
@@ -417,6 +419,10 @@ struct ExternalStore: Sendable {
             next.head.state =
                 !context.isWillingToVote ? .leaving : self.isIsolated ? .isolated : .serving
             next.head.recordTakeover(owned.takeoverVersion)
+            if context.acceptor.durableWrite >= self.storingChange.write {
+                next.head.storedChange = min(self.storingChange.number, owned.head.lastChange)
+                self.storingChange = (self.watermarkWrite, self.storedWatermark?.commitNumber ?? 0)
+            }
             (next.head.standbys, next.head.checksum) = (
                 owned.standbys.sorted(), self.queue.checksum.total
             )
@@ -564,6 +570,13 @@ struct ExternalStore: Sendable {
     mutating func popUnstoredWatermark() -> StoreWatermark? {
         exchange(&self.storedWatermark, with: self.watermark) == self.watermark
             ? nil : self.watermark
+    }
+
+    /// Whether the stored watermark is from the same voter as the latest one.
+    var hasStoredLatestTakeover: Bool {
+        var stored = self.storedWatermark
+        stored?.commitNumber = self.watermark?.commitNumber ?? 0
+        return stored == self.watermark
     }
 
     func lacksKnownChange(_ head: StoreHead) -> Bool {

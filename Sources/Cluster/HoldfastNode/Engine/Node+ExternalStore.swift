@@ -16,13 +16,17 @@ extension Node {
             // While a recovery is written, the acceptor is reset and the configuration is the old one.
             isRecovering: self.isRecovering && !self.membership.isSealing,
             isCollecting: self.recovery.isCollecting,
-            hasLatestRows: self.isVoter && self.hasVoterRows && !self.areVoterRowsMarked,
+            hasLatestRows: self.hasLatestRows,
             isMember: self.isMember(self.localVoter) && self.admissions.removedAt == nil,
             isDiskStalled: self.session.isDiskStalled,
             hasDiskFailed: self.session.hasDiskFailed(at: self.outbox.now.clocks)
                 && (!self.session.hasStrandedWork || self.hasOpenStandby),
             isShuttingDown: self.session.guardLink?.isShuttingDown == true,
             isVoterSilent: self.isSilent(configuration.voters[0].host), members: self.members)
+    }
+
+    private var hasLatestRows: Bool {
+        self.isVoter && self.hasVoterRows && !self.areVoterRowsMarked
     }
 
     /// Whether another host has a session, and could be the voter.
@@ -133,9 +137,18 @@ extension Node {
     }
 
     private mutating func storeWatermark() {
+        guard self.externalStore.watermark != self.externalStore.storedWatermark else { return }
+        // V13: the stored watermark of a restarted voter says how recent its rows are.
+        let owned = self.externalStore.ownership
+        if !self.externalStore.hasTakenOver, self.hasLatestRows,
+            self.externalStore.hasStoredLatestTakeover
+        {
+            return
+        }
+        let keepsRows =
+            owned?.loss != nil || self.externalStore.hasTakenOver && owned?.stage != .acquired
         guard let watermark = self.externalStore.popUnstoredWatermark() else { return }
-        // V13: the local rows may lack a commit that this process has not made.
-        let mark = self.externalStore.hasTakenOver ? [] : self.markFormerVoterRows()
+        let mark = keepsRows ? [] : self.markFormerVoterRows()
         let number = self.acceptor.nextWrite()
         self.externalStore.watermarkWrite = number
         // mutant v7WatermarkIsStored: self.write([], number: number)
@@ -347,15 +360,14 @@ extension Node {
         }
         let mark = ReplicaFreshnessMark(version: head.version, floor: head.ceiling, time: self.wall)
         var fork: SurvivorRowMerger.Fork?
-        if head.state == .diverged {
+        if head.state == .diverged, head.cluster == self.configuration?.cluster {
             let known = self.externalStore.watermark?.takeoverVersion ?? 0
-            let isLatest = head.previousTakeoverVersion <= known && known < head.takeoverVersion
-            fork =
-                isLatest
-                ? .init(
-                    versions: min(head.takeoverVersion, head.version)...head.version,
-                    floor: head.takeoverCeiling)
-                : .init(versions: 0...UInt64.max, floor: 0)
+            let later = head.takeovers.filter { $0.version > known && $0.version <= head.version }
+            // If the start of the fork is unknown, any row may be the only copy of a write.
+            fork = .init(versions: 0...UInt64.max, floor: 0)
+            if let first = later.first, later.count < StoreHead.Takeover.limit {
+                fork = .init(versions: first.version...head.version, floor: first.ceiling)
+            }
         }
         self.recovery.add(
             storeRows: rows, mark: isComplete ? mark : nil, ceiling: head.ceiling, fork: fork,

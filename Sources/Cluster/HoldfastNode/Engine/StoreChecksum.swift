@@ -13,8 +13,8 @@ struct StoreChecksum: Sendable {
     /// The monotonic time of the next page.
     private(set) var dueNanoseconds = Int64.min / 2
     private var matchCount = 0
-    /// The difference that the latest pass has found, and since when it has been the same.
-    private(set) var mismatch: (difference: UInt64, since: ClockReading)?
+    /// The difference that the latest pass has found, since when it has been the same, and since when there is one.
+    private(set) var mismatch: (difference: UInt64, since: ClockReading, first: ClockReading)?
 
     /// Records a new value of a row, or its deletion.
     mutating func set(_ row: StoreRow?, for register: RegisterID) {
@@ -54,7 +54,9 @@ struct StoreChecksum: Sendable {
         }
         let difference = self.pass.sum &- self.total
         if difference != self.mismatch?.difference {
-            self.mismatch = difference == 0 ? nil : (difference, outbox.now.clocks)
+            self.mismatch =
+                difference == 0
+                ? nil : (difference, outbox.now.clocks, self.mismatch?.first ?? outbox.now.clocks)
         }
         (self.pass, self.pageLimit) = (([], 0), 64)
         self.matchCount = difference == 0 ? min(self.matchCount + 1, 8) : 0

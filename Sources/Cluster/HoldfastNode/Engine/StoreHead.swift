@@ -27,6 +27,14 @@ package struct StoreHead: Hashable, Sendable {
         package var isMarked: Bool { self == .restored || self == .diverged || self == .incomplete }
     }
 
+    struct Takeover: Hashable, Sendable {
+        static let limit = 4
+
+        let version: UInt64
+        /// The ceiling from before it.
+        let ceiling: UInt64
+    }
+
     package var cluster: ClusterID
     /// The version of the configuration under which the voter responds.
     package var version: UInt64
@@ -50,9 +58,10 @@ package struct StoreHead: Hashable, Sendable {
     package var standbys: [AcceptorID] = []
     /// The sum of the checksums of all rows, or `nil` if they are known to be incomplete (V4).
     package var checksum: UInt64?
-    /// The values that `takeoverVersion` and `ceiling` had before the latest takeover.
-    package var previousTakeoverVersion: UInt64 = 0
-    package var takeoverCeiling: UInt64 = 0
+    /// The latest change that the voter knew to be on its own disk (V13).
+    package var storedChange: UInt64 = 0
+    /// The latest takeovers, oldest first, among which a recovery finds the start of a fork (V7).
+    var takeovers: [Takeover] = []
     /// The fields of a later release, which a rewrite keeps.
     var unknownFields = UnknownFields()
 
@@ -68,7 +77,10 @@ package struct StoreHead: Hashable, Sendable {
     /// Records the takeover with a version, unless that has been done.
     mutating func recordTakeover(_ version: UInt64) {
         guard version > self.takeoverVersion else { return }
-        (self.previousTakeoverVersion, self.takeoverCeiling) = (self.takeoverVersion, self.ceiling)
+        self.takeovers =
+            self.takeovers.suffix(Takeover.limit - 1) + [
+                Takeover(version: version, ceiling: self.ceiling)
+            ]
         (self.takeoverVersion, self.takeoverCommit) = (version, self.lastChange + 1)
         self.lastChange = self.commitNumber
     }
@@ -110,8 +122,11 @@ extension StoreHead {
         out.write(self.ceiling)
         out.write(list: self.standbys) { $0.write($1) }
         out.write(self.checksum) { $0.write($1) }
-        out.write(self.previousTakeoverVersion)
-        out.write(self.takeoverCeiling)
+        out.write(self.storedChange)
+        out.write(list: self.takeovers) {
+            $0.write($1.version)
+            $0.write($1.ceiling)
+        }
         out.write(self.unknownFields)
         return out.bytes
     }
@@ -136,8 +151,10 @@ extension StoreHead {
                 try r.identifier()
             })
         self.checksum = try input.optional { (r) throws(WireFormatError) in try r.integer() }
-        self.previousTakeoverVersion = try input.counter()
-        self.takeoverCeiling = try input.counter()
+        self.storedChange = try input.counter()
+        self.takeovers = try input.list(limit: Takeover.limit) { (r) throws(WireFormatError) in
+            Takeover(version: try r.counter(), ceiling: try r.counter())
+        }
         self.unknownFields = try input.finishWithUnknownFields()
     }
 }

@@ -349,6 +349,46 @@ struct ExternalStoreTests {
         #expect(cluster.store[Self.rowOfX] == intact && cluster.store[[1]] == nil)
     }
 
+    @Test(
+        "Wrong rows are repaired although writes continue, or the voter dies in one (V13, V15)",
+        arguments: [false, true])
+    func damageUnderWrites(restarts: Bool) throws {
+        var cluster = try self.cluster(standbys: 1)
+        for name in ["x"] + (0..<15).map({ "k\($0)" }) { cluster.set(name, to: "1", at: a) }
+        for row in cluster.store.allRows { cluster.store[row.key] = nil }
+        if restarts {
+            cluster.commitTime = .milliseconds(100)
+            _ = cluster.submit(.change(key("job"), .declare(JobSpec(command: ["/bin/job"]))), at: a)
+            let isVisible = cluster.run(until: { !$0.store.allRows.isEmpty }, within: .seconds(2))
+            try #require(isVisible)
+            cluster.crashAgent(a)
+            cluster.start(a)
+        }
+        for number in 0..<15 {
+            cluster.run(for: .seconds(2))
+            cluster.set("k\(number)", to: "2", at: a)
+        }
+        #expect(cluster.store[Self.rowOfX] != nil)
+    }
+
+    @Test("A copy from before a recovery is repaired, even if a standby reads it first (V14)")
+    func copyOfEarlierCluster() throws {
+        var cluster = try self.cluster(standbys: 1)
+        cluster.crashAgent(a)
+        cluster.start(a)
+        cluster.run(for: .seconds(3))
+        let snapshot = exchange(&cluster.store, with: .init())
+        cluster.run(for: .seconds(8))
+        try cluster.changeMembership(.recover(lost: []), at: a)
+        cluster.run(for: .seconds(20))
+        cluster.set("x", to: "1", at: a)
+        (cluster.store, cluster.cutFromStore) = (snapshot, [a])
+        self.expectLeases(&cluster, for: .seconds(2))
+        cluster.cutFromStore = []
+        self.expectLeases(&cluster, for: .seconds(8))
+        #expect(cluster.store[Self.rowOfX] != nil)
+    }
+
     enum Remedy: CaseIterable { case restoreEnds, voterReturns, recovery }
 
     @Test(

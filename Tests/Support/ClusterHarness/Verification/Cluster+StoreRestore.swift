@@ -36,7 +36,7 @@ extension Cluster {
         }
         self.hosts[0].kill()
         try self.retryUntilSuccess("holdfast kv get late && holdfast kv get k150", at: standby)
-        try self.expectCommand("holdfast kv get k1 || holdfast get retired", at: standby, status: 1)
+        try self.expectCommand("holdfast kv get k1 || holdfast get retired", at: standby, status: 4)
         try jobs.checkLogs()
     }
 }
