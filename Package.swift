@@ -147,10 +147,12 @@ let package = Package(
         module(
             "Consensus/HoldfastPostgreSQL",
             ["HoldfastEngine", "HoldfastStoreSettings", "HoldfastSystem", system]),
+        module("Common/HoldfastHandshake", [nioCore, nioPosix, nioTLS]),
         module(
             "Consensus/HoldfastEtcd",
             [
-                "HoldfastAddresses", "HoldfastEngine", "HoldfastJSON", "HoldfastStoreSettings",
+                "HoldfastAddresses", "HoldfastEngine", "HoldfastHandshake", "HoldfastJSON",
+                "HoldfastStoreSettings",
                 "HoldfastSystem", nioCore,
                 nioHTTP, nioPosix, nioSSL, system,
             ]),
@@ -180,7 +182,7 @@ let package = Package(
                 "CHoldfastLinux", "CSystemd", "HoldfastAddresses", "HoldfastAPI",
                 "HoldfastCalendar", "HoldfastControllers", "HoldfastCore", "HoldfastDashboard",
                 "HoldfastEngine", "HoldfastEtcd", "HoldfastGuardClient", "HoldfastGuardCore",
-                "HoldfastJSON",
+                "HoldfastHandshake", "HoldfastJSON",
                 "HoldfastLinux", "HoldfastListeners", "HoldfastNode", "HoldfastPaxos",
                 "HoldfastPostgreSQL", "HoldfastProcesses", "HoldfastRecords", "HoldfastRunCore",
                 "HoldfastSequences",
@@ -212,7 +214,8 @@ let package = Package(
         module(
             "Agent/HoldfastTransport",
             [
-                "HoldfastAddresses", "HoldfastCore", "HoldfastListeners", "HoldfastSystem",
+                "HoldfastAddresses", "HoldfastCore", "HoldfastHandshake", "HoldfastListeners",
+                "HoldfastSystem",
                 "HoldfastTrust", nioCore, nioPosix, nioSSL, nioTLS, system,
             ]),
         module("Agent/HoldfastTrust", ["COpenSSL", "HoldfastAddresses", "HoldfastCore"]),
@@ -367,7 +370,8 @@ let package = Package(
         tests(
             "Agent/HoldfastTransportTests",
             [
-                "HoldfastAddresses", "HoldfastCore", "HoldfastTransport", "HoldfastTrust", nioCore,
+                "HoldfastAddresses", "HoldfastCore", "HoldfastHandshake", "HoldfastTransport",
+                "HoldfastTrust", nioCore,
                 nioPosix, nioSSL, nioTLS,
             ]),
         tests("Agent/HoldfastTrustTests", ["HoldfastAddresses", "HoldfastCore", "HoldfastTrust"]),

@@ -34,7 +34,8 @@ MACHINES = [*PACKAGED, "Tests/Scripts/systemd-machines.sh"]
 ANSIBLE = [*MACHINES, "Tests/Scripts/ansible-control-node.sh"]
 SIMULATOR = [f"Tests/Support/{name}"
              for name in ("Simulation", "Linearizability", "MemoryStore", "ModelChecking", "holdfast-simulate")]
-HARNESS = ["Tests/Support", "Tests/Golden", "Tests/Scripts/port-test-peer", "units", "examples"]
+HARNESS = ["Tests/Support", "Tests/Golden", "Tests/Scripts/port-test-peer", "Tests/Scripts/flood-handshakes",
+           "units", "examples"]
 EVERYDAY_TESTS = [str(path.relative_to(pool.ROOT)) for path in sorted(pool.ROOT.glob("Tests/*"))
                   if path.name not in ("ReleaseGate", "Scripts")] + ["Tests/Scripts/testlist.py"]
 EVERYTHING = [*PACKAGED, "Tests", "README.md", ".github", ".ci"]

@@ -3,6 +3,7 @@ package import HoldfastAPI
 import HoldfastAddresses
 import HoldfastCore
 import HoldfastGuardCore
+import HoldfastHandshake
 import HoldfastLinux
 package import HoldfastListeners
 import HoldfastNode
@@ -365,9 +366,11 @@ package final class Agent: Sendable {
         }
         network?.savedAddresses = self.addressPlan?.book.peers ?? [:]
         network?.onRouteChange = { notifications.post(.route($0, $1)) }
-        network?.onProxyConnection = { [portListeners = self.portListeners] descriptor in
+        network?.onProxyConnection = { [portListeners = self.portListeners] descriptor, hasPass in
             portListeners.eventLoop.execute {
-                if portListeners.value?.proxy.adopt(descriptor) == nil { close(descriptor) }
+                if portListeners.value?.proxy.adopt(descriptor, hasPass: hasPass) == nil {
+                    close(descriptor)
+                }
             }
         }
         var settings = Self.settings(configuration, incarnation: incarnation)
@@ -607,8 +610,20 @@ extension APILoopState {
             // Job ports start last. By now no other agent has these sockets, and the host's own
             // addresses are bound.
             self.ports.start(with: listeners)
+            self.reportHandshakeFloods()
             return .andAllSucceed([page, remote].compactMap(\.self), on: self.node.loop)
         }.nonisolated()
+    }
+
+    /// Shows each flood in the status for a minute, for the life of the process.
+    private func reportHandshakeFloods() {
+        let warning = HandshakeBudget.takeFloodSource().map {
+            "a flood of TLS handshakes without a valid key comes mostly from \($0). Jobs are not affected, but joins "
+                + "and remote clients may be slow. Stop the program there, or block the address if no member has it"
+        }
+        self.node.setWarnings(warning.map { [$0] } ?? [], about: "handshakes")
+        self.node.loop.assumeIsolated().scheduleTask(
+            in: .seconds(warning == nil ? 2 : 60), self.reportHandshakeFloods)
     }
 
     /// Starts the listener for a field of the host configuration.

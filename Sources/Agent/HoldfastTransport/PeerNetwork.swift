@@ -4,6 +4,7 @@ package import HoldfastListeners
 internal import HoldfastTrust
 package import NIOCore
 internal import NIOPosix
+import Synchronization
 
 /// Provides best-effort delivery of frames between this host and its peers.
 ///
@@ -25,7 +26,7 @@ package final class PeerNetwork {
     /// Receives each inbound socket that is meant for the `PortProxy`.
     ///
     /// The socket is not authenticated yet.
-    package var onProxyConnection: ((CInt) -> Void)?
+    package var onProxyConnection: ((CInt, _ hasPass: Bool) -> Void)?
     /// Called when the state of a peer's connections changes.
     ///
     /// The state is `nil` after the peer is removed.
@@ -52,7 +53,6 @@ package final class PeerNetwork {
     private let directoryID: Identifier128
     private let silenceTimeout: TimeAmount
     let security: PeerTLSContext
-    private var rateLimiter = HandshakeRateLimiter()
     private let listenAddress: PeerAddress
     /// This host's address in the member list, which may be out of date.
     private var listedAddress: PeerAddress?
@@ -79,9 +79,6 @@ package final class PeerNetwork {
         var inbound: (any Channel)?
         /// The incarnation of the agent process that opened `inbound`.
         var incarnation: UInt64?
-        /// The source IP address of `inbound`, which may differ from the address that the peer
-        /// advertises.
-        var remoteIP: String?
         /// The time at which the last frame was received from the peer.
         var lastReceived = NIODeadline.uptimeNanoseconds(0)
         /// The address through which the peer's inbound connection reached this host.
@@ -147,7 +144,8 @@ package final class PeerNetwork {
         guard !self.isStopped else { return }
         self.removed = removed
         self.listedAddress = peers.first { $0.host == self.localHost }?.address
-        let names = Set(peers.map(\.host))
+        let (names, key) = (Set(peers.map(\.host)), self.security.key)
+        self.security.passes.withLock { $0.derive(for: Array(names), from: key) }
         for name in self.peers.keys.sorted() where !names.contains(name) { self.removePeer(name) }
         for peer in peers where peer.host != self.localHost {
             // A new directory ID means a different host with the same name. After a key change,
@@ -223,10 +221,9 @@ package final class PeerNetwork {
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try CloseOnErrorReceiveBufferAllocator.install(on: channel)
-                    try channel.pipeline.syncOperations.addHandler(
-                        ProtocolSniffer(network: this.value))
-                    try channel.pipeline.syncOperations.addHandler(
-                        InboundPeerHandler(network: this.value))
+                    let handler = InboundPeerHandler(network: this.value)
+                    try channel.pipeline.syncOperations.addHandlers(
+                        ProtocolSniffer(network: this.value, handler: handler), handler)
                 }
             }
         return self.listeners.listen(
@@ -348,9 +345,10 @@ extension PeerNetwork {
     /// there are too many.
     ///
     /// Returns `false` if the network is stopped.
-    func registerInbound(_ channel: any Channel) -> Bool {
+    @discardableResult
+    func registerInbound(_ channel: any Channel, hasPass: Bool = false) -> Bool {
         guard !self.isStopped else { return false }
-        if let oldest = self.awaitingHello.add(channel) {
+        if let oldest = self.awaitingHello.add(channel, hasPass: hasPass) {
             self.reject(
                 .tooManyConnections, from: oldest.remoteAddress.flatMap(PeerAddress.init(socket:)))
             oldest.close(promise: nil)
@@ -360,17 +358,6 @@ extension PeerNetwork {
 
     private func removeFromAwaitingHello(_ channel: any Channel) {
         self.awaitingHello.remove(channel)
-    }
-
-    /// Returns whether the rate limit allows another TLS handshake from `address`, and counts the
-    /// handshake if so.
-    func allowHandshake(from address: PeerAddress?) -> Bool {
-        let host = address?.host ?? ""
-        let isKnown = self.peers.values.contains {
-            $0.link.address?.host == host || $0.remoteIP == host
-        }
-        let second = Int64(NIODeadline.now().uptimeNanoseconds / 1_000_000_000)
-        return self.rateLimiter.allowHandshake(from: host, isKnown: isKnown, in: second)
     }
 
     /// Validates a hello and, if it is accepted, makes `channel` the inbound connection from its
@@ -405,7 +392,6 @@ extension PeerNetwork {
         let previous = peer.inbound
         peer.incarnation = hello.incarnation
         peer.inbound = channel
-        peer.remoteIP = channel.remoteIP
         peer.lastReceived = .now()
         peer.inboundRoute = PeerConnectionState.Inbound(
             local: channel.localAddress.flatMap(PeerAddress.init(socket:)),

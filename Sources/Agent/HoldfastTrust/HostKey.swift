@@ -8,7 +8,9 @@ package import HoldfastCore
 /// chain of signatures from its predecessors (M17).
 package struct HostKey: Sendable {
     /// The maximum number of earlier keys whose signatures a key carries.
-    package static let predecessorLimit = 64
+    ///
+    /// Each takes 165 bytes of a handshake, whose size bounds the work that a stranger can cause.
+    package static let predecessorLimit = 16
 
     /// The P-256 private key in PKCS #8 PEM format.
     ///

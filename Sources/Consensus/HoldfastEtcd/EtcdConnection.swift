@@ -1,6 +1,7 @@
 import Glibc
 import HoldfastAddresses
 import HoldfastEngine
+import HoldfastHandshake
 import HoldfastStoreSettings
 import HoldfastSystem
 import NIOCore
@@ -57,7 +58,10 @@ final class EtcdConnection {
                     let pipeline = channel.pipeline.syncOperations
                     if let context {
                         let name = address?.isNumeric == false ? address?.host : nil
-                        try pipeline.addHandler(Self.tlsHandler(context, serverName: name))
+                        try HandshakeGate(
+                            adding: Self.tlsHandler(context, serverName: name), to: channel,
+                            origin: "dialed as etcd", isExpected: true,
+                            byteLimit: HandshakeGate.chainBytes)
                     }
                     try pipeline.addHTTPClientHandlers()
                     try pipeline.addHandler(ResponseCollector())

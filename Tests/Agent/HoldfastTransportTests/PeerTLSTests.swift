@@ -2,10 +2,12 @@ import Foundation
 import Glibc
 import HoldfastAddresses
 import HoldfastCore
-import HoldfastTransport
+import HoldfastHandshake
 import HoldfastTrust
 import TestSupport
 import Testing
+
+@testable import HoldfastTransport
 
 extension TransportTests {
     @Suite("TLS between peers")
@@ -163,22 +165,32 @@ extension TransportTests {
             try await b.stop()
         }
 
-        @Test("Handshakes are rate-limited per address, and in total for unknown addresses")
-        func handshakeRateLimit() {
-            var measure = HandshakeRateLimiter()
-            func count(_ address: String, isKnown: Bool, in second: Int64) -> Int {
-                (0..<1000).count { _ in
-                    measure.allowHandshake(from: address, isKnown: isKnown, in: second)
-                }
+        @Test("Two hosts recognize each other's passes after either has restarted, and no others")
+        func passes() throws {
+            let (a, b) = (try HostName("a"), try HostName("b"))
+            func start(_ name: String) throws -> MemberPasses {
+                var passes = MemberPasses()
+                passes.derive(for: [a, b], from: try TestHostKey.key(of: name))
+                return passes
             }
-            #expect(
-                count("10.0.0.1", isKnown: false, in: 5) == HandshakeRateLimiter.perAddressLimit)
-            #expect(
-                count("10.0.0.2", isKnown: false, in: 5) == HandshakeRateLimiter.perAddressLimit)
-            #expect(count("10.0.0.3", isKnown: false, in: 5) == 0)
-            #expect(count("10.0.0.4", isKnown: true, in: 5) == HandshakeRateLimiter.perAddressLimit)
-            #expect(
-                count("10.0.0.3", isKnown: false, in: 6) == HandshakeRateLimiter.perAddressLimit)
+            func bytes(_ passes: MemberPasses, to host: HostName) -> [UInt8] {
+                [0x16] + (passes.text(for: host) ?? "").utf8
+            }
+            var running = try start("a")
+            let first = try #require(running.find(in: bytes(start("b"), to: a)))
+            #expect(first.host == nil)
+            running.record(first.pass, of: b)
+            #expect(try running.find(in: bytes(start("b"), to: a))?.host == b)
+            #expect(try start("b").find(in: bytes(running, to: b))?.host == a)
+            #expect(try running.find(in: bytes(start("c"), to: a))?.host == nil)
+        }
+
+        @Test("A key with the most signatures fits into a handshake")
+        func largestKey() throws {
+            var key = try HostKey()
+            for _ in 0..<HostKey.predecessorLimit { key = try key.makeSuccessor() }
+            // The other messages of a handshake take less than 2.5 KiB, with a post-quantum key share.
+            #expect(key.certificate.count + 2560 < HandshakeGate.hostKeyBytes)
         }
     }
 }

@@ -225,7 +225,7 @@ struct ProxyStreamResourceLimitsTests {
             let socket = try RawSocket(to: port.job.port)
             let accepted = try port.job.acceptConnection()
             let copy = fcntl(accepted.descriptor, F_DUPFD_CLOEXEC, 0)
-            try port.withProxy { $0.adopt(copy) }
+            try port.withProxy { $0.adopt(copy, hasPass: false) }
             return socket
         }
         // The oldest connection is closed immediately. The second stays open until the handshake

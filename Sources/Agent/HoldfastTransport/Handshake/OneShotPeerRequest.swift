@@ -1,6 +1,7 @@
 internal import Glibc
 package import HoldfastAddresses
 package import HoldfastCore
+import HoldfastHandshake
 internal import HoldfastSystem
 package import HoldfastTrust
 package import NIOCore
@@ -66,7 +67,9 @@ package enum OneShotPeerRequest {
                 channel.eventLoop.makeCompletedFuture {
                     try CloseOnErrorReceiveBufferAllocator.install(on: channel)
                     let pipeline = channel.pipeline.syncOperations
-                    try pipeline.addHandler(security.clientHandler())
+                    try HandshakeGate(
+                        adding: security.clientHandler(), to: channel, origin: "dialed",
+                        isExpected: true)
                     try pipeline.addHandler(OneShotPeerRequestHandler(promise, makeRequest))
                 }
             }

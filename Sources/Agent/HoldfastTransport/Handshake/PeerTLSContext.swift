@@ -17,6 +17,7 @@ package final class PeerTLSContext: Sendable {
     }
 
     private let credentials: Mutex<Credentials>
+    let passes = Mutex(MemberPasses())
 
     /// This host's current key.
     package var key: HostKey { self.credentials.withLock { $0.key } }
@@ -42,6 +43,7 @@ package final class PeerTLSContext: Sendable {
     package func setKey(_ key: HostKey) throws {
         let credentials = try Self.credentials(key)
         self.credentials.withLock { $0 = credentials }
+        self.passes.withLock { $0.derive(from: key) }
     }
 
     private static func credentials(_ key: HostKey) throws -> Credentials {
@@ -75,9 +77,10 @@ package final class PeerTLSContext: Sendable {
         }
     }
 
-    func clientHandler() throws -> NIOSSLClientHandler {
+    func clientHandler(for peer: HostName? = nil) throws -> NIOSSLClientHandler {
+        let name = self.passes.withLock { peer.flatMap($0.text(for:)) }
         let context = self.credentials.withLock { $0.client }
-        return try NIOSSLClientHandler(context: context, serverHostname: nil) { _, promise in
+        return try NIOSSLClientHandler(context: context, serverHostname: name) { _, promise in
             promise.succeed(.certificateVerified)
         }
     }

@@ -1,6 +1,7 @@
 internal import Glibc
 package import HoldfastAddresses
 import HoldfastCore
+import HoldfastHandshake
 package import HoldfastListeners
 internal import HoldfastTrust
 package import NIOCore
@@ -22,7 +23,6 @@ package final class TLSAPIListener {
     private let context: NIOSSLContext
     private let onConnection: ConnectionHandler
     private var unauthenticated = UnauthenticatedConnections()
-    private var rateLimiter = HandshakeRateLimiter()
     /// The addresses that most recently presented a valid certificate, oldest first.
     ///
     /// A flood of handshakes from other addresses cannot lock them out.
@@ -70,12 +70,6 @@ package final class TLSAPIListener {
     }
 
     private func accept(_ channel: any Channel) throws {
-        let second = Int64(NIODeadline.now().uptimeNanoseconds / 1_000_000_000)
-        let isKnown = self.knownAddresses.contains(channel.remoteIP)
-        guard self.rateLimiter.allowHandshake(from: channel.remoteIP, isKnown: isKnown, in: second)
-        else {
-            throw ChannelError.ioOnClosedChannel
-        }
         self.unauthenticated.add(channel)?.close(promise: nil)
         let timer = channel.eventLoop.scheduleTask(in: Self.handshakeTimeout) {
             channel.close(promise: nil)
@@ -85,7 +79,10 @@ package final class TLSAPIListener {
             self.unauthenticated.remove(channel)
         }
         let pipeline = channel.pipeline.syncOperations
-        try pipeline.addHandler(NIOSSLServerHandler(context: self.context))
+        try HandshakeGate(
+            adding: NIOSSLServerHandler(context: self.context), to: channel, origin: "API port",
+            isExpected: self.knownAddresses.contains(channel.remoteIP),
+            byteLimit: HandshakeGate.chainBytes)
         try pipeline.addHandler(
             HandshakeCompletionHandler {
                 timer.cancel()

@@ -1,7 +1,9 @@
 import HoldfastAddresses
 internal import HoldfastCore
+import HoldfastHandshake
 internal import HoldfastTrust
 internal import NIOCore
+import Synchronization
 
 /// Handles a connection that a peer dialed: replies to the peer's hello, and then receives frames.
 ///
@@ -23,6 +25,9 @@ final class InboundPeerHandler: ChannelInboundHandler {
     private var decoder = FrameDecoder()
     private var sender: HostName?
     private var address: PeerAddress?
+    var gate: HandshakeGate?
+    /// The pass that the other end has shown before the handshake.
+    var pass: String?
 
     init(network: PeerNetwork) {
         self.network = network
@@ -166,6 +171,10 @@ final class InboundPeerHandler: ChannelInboundHandler {
                 status,
                 key: recordedKey == key.fingerprint ? nil : recordedKey)
             if status == .accepted {
+                self.gate.take()?.open()
+                if let pass {
+                    self.network.security.passes.withLock { $0.record(pass, of: hello.sender) }
+                }
                 self.sender = hello.sender
                 self.phase = .receiving(from: hello.sender)
             }

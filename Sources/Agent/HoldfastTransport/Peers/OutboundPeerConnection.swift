@@ -1,5 +1,6 @@
 import HoldfastAddresses
 internal import HoldfastCore
+import HoldfastHandshake
 internal import HoldfastTrust
 internal import NIOCore
 internal import NIOPosix
@@ -326,9 +327,13 @@ final class OutboundPeerConnection {
                     // peer again.
                     try? channel.syncOptions?.setOption(
                         .tcpOption(.maxRetransmissionTimeout), value: 1000)
-                    try channel.pipeline.syncOperations.addHandler(security.clientHandler())
+                    let host = this.value.host
+                    let gate = try HandshakeGate(
+                        adding: security.clientHandler(for: host), to: channel,
+                        origin: "dialed as \(host)",
+                        isExpected: true, helloBytes: PeerHello.byteLimit)
                     try channel.pipeline.syncOperations.addHandler(
-                        OutboundPeerHandler(link: this.value, attempt: attempt))
+                        OutboundPeerHandler(link: this.value, attempt: attempt, gate))
                 }
             }
         self.connect(bootstrap, address).assumeIsolated().whenComplete { result in

@@ -1,3 +1,4 @@
+import HoldfastHandshake
 internal import HoldfastTrust
 internal import NIOCore
 internal import NIOTLS
@@ -10,10 +11,12 @@ final class OutboundPeerHandler: ChannelInboundHandler {
 
     private let link: OutboundPeerConnection
     private let attempt: UInt64
+    private let gate: HandshakeGate
     private var decoder = FrameDecoder()
     private var hasReceivedReply = false
 
-    init(link: OutboundPeerConnection, attempt: UInt64) {
+    init(link: OutboundPeerConnection, attempt: UInt64, _ gate: HandshakeGate) {
+        self.gate = gate
         self.link = link
         self.attempt = attempt
     }
@@ -43,7 +46,9 @@ final class OutboundPeerHandler: ChannelInboundHandler {
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if case .handshakeCompleted? = event as? TLSUserEvent {
             let key = context.pipeline.syncOperations.peerKey
-            if !self.link.didCompleteHandshake(with: key, attempt: self.attempt) {
+            if self.link.didCompleteHandshake(with: key, attempt: self.attempt) {
+                self.gate.open()
+            } else {
                 context.close(promise: nil)
             }
         }

@@ -4,6 +4,7 @@ internal import HoldfastListeners
 internal import HoldfastTrust
 package import NIOCore
 internal import NIOPosix
+import Synchronization
 
 /// Proxies client connections on this host to the running instances of jobs, on this host or on
 /// others (C10).
@@ -404,7 +405,10 @@ package final class PortProxy {
             .connect(host: address.host, port: Int(address.port)).assumeIsolated().whenComplete {
                 result in
                 do {
-                    try link.attach(to: result.get(), self.security) { $0.authenticates(peer.key) }
+                    let passes = self.security.passes.withLock { $0.text(for: host) }
+                    try link.attach(to: result.get(), self.security, passes: passes ?? "") {
+                        $0.authenticates(peer.key)
+                    }
                 } catch {
                     try? result.get().close(promise: nil)
                     link.close()
@@ -415,19 +419,19 @@ package final class PortProxy {
 
     /// Takes ownership of a socket that another host opened on the peer port to carry proxied
     /// streams.
-    package func adopt(_ descriptor: CInt) {
+    package func adopt(_ descriptor: CInt, hasPass: Bool) {
         self.inboundLinks.removeAll(where: \.isClosed)
         let this = NIOLoopBound(self, eventLoop: self.loop)
         _ = ClientBootstrap(group: self.loop).channelInitializer { channel in
             channel.eventLoop.makeCompletedFuture {
-                try this.value.acceptInboundLink(channel)
+                try this.value.acceptInboundLink(channel, hasPass: hasPass)
             }
         }.withConnectedSocket(descriptor)
     }
 
-    private func acceptInboundLink(_ channel: any Channel) throws {
+    private func acceptInboundLink(_ channel: any Channel, hasPass: Bool) throws {
         let link = ProxyStreamMultiplexer(onOpen: self.serve)
-        try link.attach(to: channel, self.security) { key in
+        try link.attach(to: channel, self.security, isExpected: hasPass) { key in
             self.unauthenticated.remove(channel)
             return self.isMember(key)
         }
@@ -439,7 +443,7 @@ package final class PortProxy {
         // The channel has no remote address until the next event loop iteration.
         self.loop.assumeIsolated().execute {
             guard link.key == nil, !link.isClosed else { return }
-            self.unauthenticated.add(channel)?.close(promise: nil)
+            self.unauthenticated.add(channel, hasPass: hasPass)?.close(promise: nil)
         }
     }
 }

@@ -1,4 +1,5 @@
 internal import HoldfastCore
+import HoldfastHandshake
 internal import HoldfastTrust
 internal import NIOCore
 internal import NIOSSL
@@ -6,7 +7,7 @@ internal import NIOSSL
 /// A TLS connection between two hosts that multiplexes all proxied streams that the dialing host
 /// opens.
 ///
-/// The dialing host connects to the peer port and sends `magic`, which makes the accepting host
+/// The dialing host connects to the peer port and sends `magic` and its passes, which makes the accepting host
 /// transfer the socket to its proxy event loop. The accepting host then acts as the TLS client and
 /// sends first, so no TLS data is read before the transfer.
 final class ProxyStreamMultiplexer: ChannelInboundHandler {
@@ -58,7 +59,8 @@ final class ProxyStreamMultiplexer: ChannelInboundHandler {
     ///
     /// No frames are sent or received unless `isTrusted` accepts the other host's key.
     func attach(
-        to channel: any Channel, _ security: PeerTLSContext,
+        to channel: any Channel, _ security: PeerTLSContext, passes: String = "",
+        isExpected: Bool = true,
         isTrusted: @escaping (TLSPeerPublicKey) -> Bool
     ) throws {
         try CloseOnErrorReceiveBufferAllocator.install(
@@ -71,21 +73,28 @@ final class ProxyStreamMultiplexer: ChannelInboundHandler {
         }
         try channel.syncOptions?.setOption(.socketOption(.so_keepalive), value: 1)
         let pipeline = channel.pipeline.syncOperations
-        if self.onOpen == nil { channel.writeAndFlush(ByteBuffer(bytes: Self.magic), promise: nil) }
+        if self.onOpen == nil {
+            channel.writeAndFlush(ByteBuffer(bytes: Self.magic + passes.utf8), promise: nil)
+        }
         let timer = channel.eventLoop.scheduleTask(in: Self.handshakeTimeout) {
             channel.close(promise: nil)
         }
+        channel.closeFuture.whenComplete { _ in timer.cancel() }
         let tls: NIOSSLHandler =
             self.onOpen == nil ? security.serverHandler() : try security.clientHandler()
+        let gate = try HandshakeGate(
+            adding: tls, to: channel, origin: "streams on the peer port", isExpected: isExpected,
+            helloBytes: 1024)
         let check = HandshakeCompletionHandler {
             guard let key = pipeline.peerKey, isTrusted(key), !self.isClosed else {
                 throw ChannelError.ioOnClosedChannel
             }
             timer.cancel()
+            gate.open()
             self.key = key
             self.scheduleFlush()
         }
-        try pipeline.addHandlers([tls, check, self])
+        try pipeline.addHandlers([check, self])
     }
 
     /// Allocates a new stream and returns its remote endpoint.

@@ -3,28 +3,36 @@ internal import NIOCore
 
 /// A bounded set of connections that have not authenticated yet.
 struct UnauthenticatedConnections {
-    /// The connections, oldest first.
-    private(set) var channels: [any Channel] = []
+    /// The connections and their sources, oldest first.
+    private var entries: [(channel: any Channel, source: String)] = []
 
-    /// Adds a connection, and evicts one if the set is full.
+    var channels: [any Channel] { self.entries.map(\.channel) }
+
+    /// Adds a connection, or adds it again, and evicts one if the set is full.
     ///
-    /// The evicted connection is the oldest one from the IP address that has the most. A client
-    /// that opens thousands of connections therefore evicts only its own.
+    /// The evicted connection is the oldest one from the source that has the most. A client
+    /// that opens thousands of connections therefore evicts only its own. A source is an IP address, with or
+    /// without a member's pass. A connection without one counts twice.
     ///
     /// - Returns: The evicted connection, which the caller must close, or `nil` if none was
     ///   evicted.
-    mutating func add(_ channel: any Channel) -> (any Channel)? {
-        self.channels.append(channel)
-        guard self.channels.count > Limits.unauthenticatedConnectionCount else { return nil }
+    mutating func add(_ channel: any Channel, hasPass: Bool = false) -> (any Channel)? {
+        self.remove(channel)
+        self.entries.append((channel, (hasPass ? "+" : "") + channel.remoteIP))
+        guard self.entries.count > Limits.unauthenticatedConnectionCount else { return nil }
         var counts: [String: Int] = [:]
-        for channel in self.channels { counts[channel.remoteIP, default: 0] += 1 }
+        for entry in self.entries {
+            counts[entry.source, default: 0] += entry.source.hasPrefix("+") ? 1 : 2
+        }
         let maxCount = counts.values.max()
-        return self.channels.firstIndex { counts[$0.remoteIP] == maxCount }.map {
-            self.channels.remove(at: $0)
+        return self.entries.firstIndex { counts[$0.source] == maxCount }.map {
+            self.entries.remove(at: $0).channel
         }
     }
 
-    mutating func remove(_ channel: any Channel) { self.channels.removeAll { $0 === channel } }
+    mutating func remove(_ channel: any Channel) {
+        self.entries.removeAll { $0.channel === channel }
+    }
 }
 
 extension Channel {

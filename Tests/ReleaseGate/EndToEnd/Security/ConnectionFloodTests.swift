@@ -42,6 +42,50 @@ extension EndToEndTests {
             }
         }
 
+        @Test(
+            "Costly handshakes from the members' own address freeze no job, and keep no member out",
+            .timed,
+            .timeLimit(.minutes(4)))
+        func costlyHandshakes() throws {
+            var options = Cluster.Options(size: 3)
+            options.leaseSeconds = 2
+            try Cluster.runFormed(options) { cluster in
+                let (first, last, apiPort) = (
+                    cluster.hosts[0], cluster.hosts[2], try FreePorts.find(1)[0]
+                )
+                try cluster.expectCommand(
+                    "\(TestPrograms.examples)/certificates/make api IP:127.0.0.1 && "
+                        + "chown -R \(TestAccount.agent.name): api && chmod 644 ca.pem")
+                try first.configure(
+                    "api",
+                    "{listen: '127.0.0.1:\(apiPort)', certificate: ../api/cert.pem, key: ../api/key.pem, "
+                        + "client_ca: ../ca.pem, roles: {ci: viewer}}")
+                try first.restartAgent()
+                try cluster.waitUntilServing()
+                var jobs = try RecordedJobs(cluster, ["web"], on: first, ["on_quorum_loss: kill"])
+                let token = jobs.newest[0].token
+                let ports = (cluster.hosts.map(\.port) + [apiPort]).map { "\($0)" }.joined(
+                    separator: " ")
+                let script =
+                    #filePath.split(separator: "/ReleaseGate/")[0] + "/Scripts/flood-handshakes"
+                let flood = try ChildProcess(
+                    ["/bin/sh", "-c", "cd \(cluster.scratch.path) && exec \(script) 60 \(ports)"],
+                    output: cluster.scratch.path + "/flood.log")
+                try cluster.retryUntilSuccess(
+                    "holdfast status --json | grep 'flood.*from 127.0.0.1'")
+                for _ in 0..<3 {
+                    try last.restartAgent()
+                    try MonotonicClock.wait(10, until: "all voters to respond to \(last.name)") {
+                        (try? last.api.send(.status))?.quorum.have == 3
+                    }
+                    MonotonicClock.sleep(3)
+                }
+                #expect(flood.waitForExit(90) == .exited(0))
+                try jobs.waitUntilActive(within: 5)
+                #expect(jobs.newest[0].token == token)
+            }
+        }
+
         /// Opens connections to `port` from a separate source address, and returns the number that
         /// succeeded.
         ///

@@ -1,0 +1,96 @@
+import NIOCore
+import NIOPosix
+import Synchronization
+
+/// The share of an event loop's processor time for connections that have not authenticated.
+///
+/// Once it is spent, their input waits, and the source that has used least goes first. A loop has one budget
+/// for strangers, and one for the connections that it expects.
+package final class HandshakeBudget {
+    /// The budget is one part in this many.
+    private static let parts: Int64 = 5
+    /// How far the work may run ahead of its share, which permits a burst of 30 ms.
+    private static let lead = TimeAmount.milliseconds(150)
+    /// The time after which past use counts half.
+    private static let halfLife = TimeAmount.seconds(5)
+    /// The use, in nanoseconds, that counts as a flood.
+    private static let floodNanoseconds: Int64 = 500_000_000
+
+    private static let budgets = ThreadSpecificVariable<NIOLoopBoundBox<[HandshakeBudget]>>()
+    private static let flood = Mutex<String?>(nil)
+
+    private let loop: any EventLoop
+    /// The time at which all work is paid off (generic cell rate algorithm).
+    private var paidUntil = NIODeadline.distantPast
+    private var waiting: [HandshakeGate] = []
+    private var isScheduled = false
+    /// The recent nanoseconds of each source's connections that have not authenticated, and their sum.
+    private var usage: [String: Int64] = [:]
+    private var total: Int64 = 0
+    private var lastDecay = NIODeadline.now()
+    private var nextReport = NIODeadline.distantPast
+
+    private init(_ loop: any EventLoop) { self.loop = loop }
+
+    static func of(_ loop: any EventLoop, isExpected: Bool) -> HandshakeBudget {
+        let pair =
+            Self.budgets.currentValue
+            ?? .init([HandshakeBudget(loop), HandshakeBudget(loop)], eventLoop: loop)
+        Self.budgets.currentValue = pair
+        return pair.value[isExpected ? 1 : 0]
+    }
+
+    /// Returns the main source of a flood on any loop since the last call, or `nil` if there was none.
+    package static func takeFloodSource() -> String? { Self.flood.withLock { $0.take() } }
+
+    private var hasCredit: Bool { self.paidUntil <= .now() + Self.lead }
+
+    /// Lets a connection take a step, now or when it is its turn.
+    func enqueue(_ gate: HandshakeGate) {
+        if self.waiting.isEmpty, self.hasCredit { return gate.step() }
+        self.waiting.append(gate)
+        self.schedule()
+    }
+
+    func remove(_ gate: HandshakeGate) { self.waiting.removeAll { $0 === gate } }
+
+    private func schedule() {
+        guard !self.isScheduled, !self.waiting.isEmpty else { return }
+        self.isScheduled = true
+        // The pause lets the loop read its other sockets between two steps.
+        let delay = max(self.paidUntil - NIODeadline.now() - Self.lead, .microseconds(50))
+        self.loop.assumeIsolated().scheduleTask(in: delay) {
+            self.isScheduled = false
+            let next = self.waiting.min { self.usage[$0.source] ?? 0 < self.usage[$1.source] ?? 0 }
+            if let next, self.hasCredit {
+                self.remove(next)
+                next.step()
+            }
+            self.schedule()
+        }
+    }
+
+    /// Pays for work that has been done.
+    func charge(_ nanoseconds: Int64, to source: String) {
+        self.paidUntil = max(self.paidUntil, .now()) + .nanoseconds(nanoseconds * Self.parts)
+        self.record(nanoseconds, of: source)
+    }
+
+    /// Adds to the use of a source, which determines its turn and whether it is reported.
+    func record(_ nanoseconds: Int64, of source: String) {
+        let now = NIODeadline.now()
+        let halvings = (now - self.lastDecay).nanoseconds / Self.halfLife.nanoseconds
+        if halvings > 0 || self.usage.count > 1024 {
+            let heaviest = self.usage.sorted { $0.value > $1.value }.prefix(256)
+            self.usage = Dictionary(uniqueKeysWithValues: heaviest.map { ($0, $1 >> halvings) })
+            self.total >>= halvings
+            if halvings > 0 { self.lastDecay = now }
+        }
+        self.usage[source] = max(0, self.usage[source, default: 0] + nanoseconds)
+        self.total = max(0, self.total + nanoseconds)
+        guard self.total > Self.floodNanoseconds, now > self.nextReport else { return }
+        self.nextReport = now + .seconds(1)
+        let heaviest = self.usage.max { $0.value < $1.value }?.key
+        Self.flood.withLock { $0 = heaviest }
+    }
+}
