@@ -271,6 +271,7 @@ package struct Node: Sendable {
         case .diskStalled(let isStalled):
             self.session.diskStallStart = isStalled ? self.now.clocks : nil
             self.checkDisks()
+        case .storeNearlyFull(let isFull): self.externalStore.isNearlyFull = isFull
         case .directoryStalled(let isStalled):
             self.session.directoryStallStart = isStalled ? self.now.clocks : nil
             self.checkDisks()

@@ -26,6 +26,8 @@ package enum NodeEvent: Equatable, Sendable {
     case diskStalled(Bool)
     /// Another directory than the data directory has not responded for two seconds, or responds again (D6).
     case directoryStalled(Bool)
+    /// The external store is nearly full, or no longer is (D5).
+    case storeNearlyFull(Bool)
     /// This host's advertised address has changed.
     case addressChanged(String)
     /// This host's labels have changed.

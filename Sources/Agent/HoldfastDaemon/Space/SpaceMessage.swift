@@ -24,6 +24,8 @@ enum SpaceMessage: Equatable {
         var taskPrefix: String
         /// The number of bytes at which counting may stop.
         var limit: Int
+        /// The patterns of the queues in which the tasks of all users without a role count, because a group has the grant.
+        var sharedQueues: [String] = []
     }
 
     func write(to out: inout ByteWriter) {
@@ -40,6 +42,7 @@ enum SpaceMessage: Equatable {
             out.write(list: scope.prefixes) { $0.write($1) }
             out.write(scope.taskPrefix)
             out.write(Int64(scope.limit))
+            out.write(list: scope.sharedQueues) { $0.write($1) }
         case .answer(let id, let bytes):
             out.write(UInt8(3))
             out.write(id)
@@ -62,7 +65,10 @@ enum SpaceMessage: Equatable {
                     prefixes: try input.list(limit: 65_536) { (r) throws(WireFormatError) in
                         try r.text(limit: Limits.textBytes)
                     }, taskPrefix: try input.text(limit: Limits.textBytes),
-                    limit: Int(try input.integer(in: sizes))))
+                    limit: Int(try input.integer(in: sizes)),
+                    sharedQueues: try input.list(limit: 65_536) { (r) throws(WireFormatError) in
+                        try r.text(limit: Limits.textBytes)
+                    }))
         case 3: self = .answer(id: try input.integer(), bytes: Int(try input.integer(in: sizes)))
         default: throw .unknown
         }

@@ -19,7 +19,9 @@ package final class SpaceMonitor {
 
     private let node: APILoopNodeClient
     private var disk: Shortage?
-    private var store: Shortage?
+    private var store: Shortage? {
+        didSet { if self.store != oldValue { self.node.send(.storeNearlyFull(self.store != nil)) } }
+    }
     /// The current shortages of all hosts, including this one.
     private var reports: [HostName: (shortage: Shortage, until: NIODeadline)] = [:]
     /// The shortage that restricts writes most.

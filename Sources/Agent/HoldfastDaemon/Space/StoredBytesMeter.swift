@@ -3,6 +3,7 @@ import HoldfastCore
 import HoldfastNode
 import HoldfastPaxos
 import HoldfastRecords
+import HoldfastServer
 import NIOCore
 
 /// Counts the bytes that users keep in the cluster (D5).
@@ -90,7 +91,8 @@ final class StoredBytesMeter {
     func count(_ scope: Scope) -> Int? {
         guard self.node.isCacheComplete else { return nil }
         let taskPrefixes = self.node.cache.tasks.keys.map {
-            "\(BucketName.tasks)/\($0)/\(scope.taskPrefix)"
+            let isShared = APIAuthorizationPolicy.matches(scope.sharedQueues, "\($0)")
+            return "\(BucketName.tasks)/\($0)/\(isShared ? "@" : scope.taskPrefix)"
         }
         var (bytes, covered) = (0, String?.none)
         for prefix in (scope.prefixes + taskPrefixes).sorted(by: { ByteEqualString($0) < .init($1) }

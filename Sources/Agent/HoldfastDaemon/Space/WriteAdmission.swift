@@ -39,18 +39,26 @@ final class WriteAdmission {
         }
     }
 
+    /// A payer of writes.
+    ///
+    /// One person can have many user IDs, so a user ID alone never adds to the total.
+    private enum Account: Hashable {
+        case user(UInt32)
+        case grant(String, isGroup: Bool)
+        /// All users without a grant, or all operators during a shortage.
+        case shared(isLimited: Bool)
+    }
+
     /// The bytes that each write costs in addition to its record.
     static let writeOverhead = 512
     /// The factor by which a shortage lowers the write quota.
     private static let shortageFactor = 64
-    /// The account that all users without a grant share, because one person can have many user IDs.
-    private static let sharedAccount = UInt32.max
 
     let monitor: SpaceMonitor
     private let context: APIServiceContext
     private let meter: StoredBytesMeter
     /// The time at which each account's writes are paid off (generic cell rate algorithm).
-    private var paidUntil: [UInt32: NIODeadline] = [:]
+    private var paidUntil: [Account: NIODeadline] = [:]
 
     private var node: APILoopNodeClient { self.context.node }
 
@@ -90,7 +98,7 @@ final class WriteAdmission {
         let worst = self.monitor.worst.flatMap { isLimited || $0.shortage.isCritical ? $0 : nil }
         guard isLimited || worst != nil else { return completion(nil) }
         let write = write()
-        let grants = request.access.grants(of: request.peer)
+        let grants = isLimited ? request.access.grants(of: request.peer) : []
         let quota = request.access.quota
         var rate = quota.writtenBytes(isStoreExternal: self.context.hostInfo.store != nil)
         var obstacle = Obstacle(
@@ -111,14 +119,24 @@ final class WriteAdmission {
         } else if !isLimited {
             return completion(nil)
         }
-        if isLimited, grants.isEmpty, !self.hasCredit(Self.sharedAccount) {
-            obstacle.why = "the users without a grant have used up their shared write quota"
+        let shared = Account.shared(isLimited: isLimited)
+        let accounts: Set<Account> =
+            grants.isEmpty
+            ? [shared, .user(request.peer.quotaID)]
+            : Set(grants.map { .grant($0.account, isGroup: $0.isGroup) })
+        let exhausted = accounts.filter { !self.hasCredit($0) }
+        guard exhausted.isEmpty else {
+            if isLimited, exhausted.contains(shared) {
+                obstacle.why = "the users without a grant have used up their shared write quota"
+            }
+            for case .grant(let group, isGroup: true) in exhausted where worst == nil {
+                obstacle.why =
+                    "the group \(group) has written more than \(Self.size(rate)) in a minute"
+            }
             return completion(obstacle)
         }
-        guard self.hasCredit(request.peer.quotaID) else { return completion(obstacle) }
-        self.charge(write.cost, to: request.peer.quotaID, rate: rate)
-        if isLimited, grants.isEmpty {
-            self.charge(write.cost, to: Self.sharedAccount, rate: 2 * rate)
+        for account in accounts {
+            self.charge(write.cost, to: account, rate: account == shared ? 2 * rate : rate)
         }
         guard isLimited, write.keptBytes > 0, refusal == nil else { return completion(refusal) }
         request.withUserName { name in
@@ -160,18 +178,21 @@ final class WriteAdmission {
                     "\(BucketName.sequences)/\($0.hasSuffix("*") ? $0.dropLast() : $0[...])"
                 }
         }
+        let hasOwnQueue = grants.contains { !$0.isGroup && $0.names[.queue] != nil }
         return .init(
-            prefixes: prefixes.sorted(), taskPrefix: TaskScope(user: user).prefix, limit: limit)
+            prefixes: prefixes.sorted(),
+            taskPrefix: TaskScope(user: hasOwnQueue ? user : "").prefix, limit: limit,
+            sharedQueues: grants.filter(\.isGroup).flatMap { $0.names[.queue] ?? [] }.sorted())
     }
 
     // MARK: The write quota
 
-    private func hasCredit(_ account: UInt32) -> Bool {
+    private func hasCredit(_ account: Account) -> Bool {
         self.paidUntil[account].map { $0 < self.node.loop.now + .minutes(1) } ?? true
     }
 
     /// Charges bytes to an account that may write `rate` bytes per minute.
-    private func charge(_ bytes: Int, to account: UInt32, rate: Int) {
+    private func charge(_ bytes: Int, to account: Account, rate: Int) {
         let now = self.node.loop.now
         if self.paidUntil[account] == nil, self.paidUntil.count.isMultiple(of: 256) {
             self.paidUntil = self.paidUntil.filter { $0.value > now }

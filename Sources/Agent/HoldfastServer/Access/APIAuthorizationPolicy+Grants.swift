@@ -55,7 +55,7 @@ extension APIAuthorizationPolicy {
         self.mayRead(peer) || self.isGranted(.lock, name, to: peer)
     }
 
-    private static func matches(_ patterns: [String], _ name: String) -> Bool {
+    package static func matches(_ patterns: [String], _ name: String) -> Bool {
         patterns.contains {
             $0.utf8.last == UInt8(ascii: "*")
                 ? name.utf8.starts(with: $0.utf8.dropLast()) : name.utf8.elementsEqual($0.utf8)

@@ -154,6 +154,8 @@ struct ExternalStore: Sendable {
     var isStalled = false
     /// Whether this voter reaches fewer than half of the hosts (V9).
     var isIsolated = false
+    /// Whether the commits that change no row are paced, because each takes space in the store (D5).
+    var isNearlyFull = false
 
     /// The monotonic time at which the latest read or commit of the head was created.
     var lastCallNanoseconds = Int64.min / 2
@@ -337,6 +339,11 @@ struct ExternalStore: Sendable {
         return false
     }
 
+    private var commitsAtOnce: Bool {
+        self.queue.hasUrgentWork
+            && (!self.isNearlyFull || self.queue.hasChanges || self.queue.isUploading)
+    }
+
     /// The monotonic time of the next read or commit, or `nil` while one is in flight.
     private var nextCallNanoseconds: Int64? {
         guard self.isActive, self.headCall == nil else { return nil }
@@ -344,8 +351,10 @@ struct ExternalStore: Sendable {
         guard let owned = self.ownership else { return self.lastCallNanoseconds + interval / 4 }
         var due = self.lastCallNanoseconds + interval / 2
         guard owned.loss == nil else { return due }
-        if !self.renewals.isEmpty { due = min(due, self.renewalNanoseconds) }
-        if self.queue.hasUrgentWork { due = self.lastCallNanoseconds }
+        if !self.renewals.isEmpty || self.queue.hasUrgentWork {
+            due = min(due, self.renewalNanoseconds)
+        }
+        if self.commitsAtOnce { due = self.lastCallNanoseconds }
         guard owned.head.state == .leaving || owned.head.state == .isolated else { return due }
         // V9: a standby's swap succeeds only between two commits.
         return max(due, self.lastCallNanoseconds + min(interval / 20, 50_000_000))
@@ -397,7 +406,7 @@ struct ExternalStore: Sendable {
         if let loss = owned.loss, owned.stage == .serving {
             return self.commit(after: owned, loss, context, &outbox)
         }
-        if !self.queue.hasUrgentWork, !self.renewals.isEmpty {
+        if !self.commitsAtOnce, !self.renewals.isEmpty || self.queue.hasUrgentWork {
             // Heartbeats cause at most ten commits in each interval, in bursts of any size.
             let interval = self.lease.heartbeatInterval.wholeNanoseconds
             self.renewalNanoseconds =
@@ -491,7 +500,8 @@ struct ExternalStore: Sendable {
         }
         self.statistics.commitCount += 1
         self.lastCommitNumber = result.head.commitNumber
-        let estimate = max(min(latency, self.lease.hardDeadline), self.commitTime * 3 / 4)
+        let pause = self.isNearlyFull ? self.lease.heartbeatInterval / 10 : .zero
+        let estimate = max(min(latency, self.lease.hardDeadline), self.commitTime * 3 / 4, pause)
         self.commitTime = .nanoseconds(estimate.wholeNanoseconds)
         self.record(self.ownership?.loss?.problem ?? self.failedTakeover?.problem, &outbox)
         guard self.ownership != nil else { return self.acquire(result, context, outbox) }

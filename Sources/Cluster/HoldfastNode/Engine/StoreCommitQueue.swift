@@ -36,6 +36,9 @@ struct StoreCommitQueue: Sendable {
     /// Whether a change, or a reply to a user's request, is waiting.
     var hasUrgentWork: Bool { self.isUploading || !self.entries.isEmpty }
 
+    /// Whether a change was added since the queue was last empty.
+    private(set) var hasChanges = false
+
     /// Replaces the waiting changes with all rows.
     mutating func upload(_ acceptor: Acceptor) {
         (self.entries, self.upload) = ([], (acceptor, nil))
@@ -46,8 +49,9 @@ struct StoreCommitQueue: Sendable {
             switch write {
             case .accepted(let register, let value): self.entries.append(.change(register, value))
             case .dropped(let register): self.entries.append(.change(register, nil))
-            default: break
+            default: continue
             }
+            self.hasChanges = true
         }
     }
 
@@ -83,7 +87,7 @@ struct StoreCommitQueue: Sendable {
             self.entries.removeFirst()
         }
         if self.entries.isEmpty {
-            self.entries = []
+            (self.entries, self.hasChanges) = ([], false)
             self.committing += exchange(&self.replicaUpdates, with: [])
         }
     }

@@ -26,7 +26,10 @@ struct OpaquePeerMessageTests {
             .control(.response(id: 9, .failed("exited 1"))),
             .hostProblems([HostProblem(.diskFull, "full")]), .space(.shortage(nil)),
             .space(.shortage(.init(isCritical: true, isInStore: false))),
-            .space(.query(id: 1, .init(prefixes: ["a/"], taskPrefix: "@u/", limit: 9))),
+            .space(
+                .query(
+                    id: 1,
+                    .init(prefixes: ["a/"], taskPrefix: "@u/", limit: 9, sharedQueues: ["q*"]))),
             .space(.answer(id: 1, bytes: 9)),
         ]
         #expect(

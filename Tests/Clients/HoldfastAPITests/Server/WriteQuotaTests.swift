@@ -21,7 +21,10 @@ final class WriteQuotaTests {
         let names: [GrantedAccess: [String]] = [
             .writeBucket: ["b", "c*", "cc"], .queue: ["q"], .sequence: ["s*"],
         ]
-        access.grants = [64007: [.init(account: "64007", names: names)]]
+        access.grants = [
+            64007: [.init(account: "64007", names: names)],
+            64900: [.init(account: "64900", isGroup: true, names: names)],
+        ]
         (access.quota.storedBytes, access.quota.writtenBytes) = (stored, written)
         let server = try TestServer(access: access)
         self.server = server
@@ -67,6 +70,19 @@ final class WriteQuotaTests {
             try self.refusal(request.replacing("#", with: "\($0)"), body, on: user) != nil
         }
         #expect((3...8).contains(first ?? 0))
+    }
+
+    @Test("All user IDs under the grant of a group share each quota", arguments: [false, true])
+    func groupGrant(limitsStorage: Bool) throws {
+        let (server, _) = try limitsStorage ? self.start(stored: 2000) : self.start(written: 10_000)
+        try server.apply(["q"], Self.queue)
+        let first = try (0..<12).first { (index: UInt32) in
+            let user = try server.serve(
+                as: APIClientIdentity(userID: 70000 + index, groupID: 64900))
+            return try self.refusal(
+                "POST /v1/queues/q/tasks", #"{"arguments":["a"],"delay":99}"#, on: user) != nil
+        }
+        #expect((2...8).contains(first ?? 0))
     }
 
     @Test("A user at the quota can remove the fence that a deleted value has left")

@@ -101,6 +101,20 @@ struct ExternalStoreTests {
         #expect(try (40...211).contains(self.head(cluster).commitNumber - before.commitNumber))
     }
 
+    @Test("In a store that is nearly full, reads cause at most ten commits in each interval (D5)")
+    func pacedReads() throws {
+        var cluster = try self.cluster()
+        cluster.hosts[a]?.node?.externalStore.isNearlyFull = true
+        let before = try self.head(cluster).commitNumber
+        for number in 0..<200 {
+            _ = cluster.submit(.read(key("k\(number)")), at: a)
+            cluster.run(for: .milliseconds(10))
+        }
+        #expect(try self.head(cluster).commitNumber - before <= 32)
+        cluster.set("x", to: "1", at: b)
+        #expect(cluster.value(of: "x", at: c) == "1")
+    }
+
     /// Runs the cluster, and expects that none of `hosts` reaches its soft deadline.
     private func expectLeases(
         _ cluster: inout TestCluster, _ hosts: [HostName] = Self.names, for time: Duration,
