@@ -428,9 +428,11 @@ struct ExternalStore: Sendable {
             next.head.state =
                 !context.isWillingToVote ? .leaving : self.isIsolated ? .isolated : .serving
             next.head.recordTakeover(owned.takeoverVersion)
+            let latest = (self.watermarkWrite, self.storedWatermark?.commitNumber ?? 0)
+            if context.acceptor.durableWrite >= self.watermarkWrite { self.storingChange = latest }
             if context.acceptor.durableWrite >= self.storingChange.write {
                 next.head.storedChange = min(self.storingChange.number, owned.head.lastChange)
-                self.storingChange = (self.watermarkWrite, self.storedWatermark?.commitNumber ?? 0)
+                self.storingChange = latest
             }
             (next.head.standbys, next.head.checksum) = (
                 owned.standbys.sorted(), self.queue.checksum.total

@@ -148,7 +148,9 @@ extension Node {
         let keepsRows =
             owned?.loss != nil || self.externalStore.hasTakenOver && owned?.stage != .acquired
         guard let watermark = self.externalStore.popUnstoredWatermark() else { return }
-        let mark = keepsRows ? [] : self.markFormerVoterRows()
+        let mark =
+            keepsRows && watermark.takeoverVersion <= owned?.version ?? 0
+            ? [] : self.markFormerVoterRows()
         let number = self.acceptor.nextWrite()
         self.externalStore.watermarkWrite = number
         // mutant v7WatermarkIsStored: self.write([], number: number)
