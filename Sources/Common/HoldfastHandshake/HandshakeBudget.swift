@@ -24,6 +24,8 @@ package final class HandshakeBudget {
     private var paidUntil = NIODeadline.distantPast
     private var waiting: [HandshakeGate] = []
     private var isScheduled = false
+    /// The number of steps whose cost is not fully known yet.
+    var unpaidCount = 0
     /// The recent nanoseconds of each source's connections that have not authenticated, and their sum.
     private var usage: [String: Int64] = [:]
     private var total: Int64 = 0
@@ -43,7 +45,7 @@ package final class HandshakeBudget {
     /// Returns the main source of a flood on any loop since the last call, or `nil` if there was none.
     package static func takeFloodSource() -> String? { Self.flood.withLock { $0.take() } }
 
-    private var hasCredit: Bool { self.paidUntil <= .now() + Self.lead }
+    private var hasCredit: Bool { self.unpaidCount == 0 && self.paidUntil <= .now() + Self.lead }
 
     /// Lets a connection take a step, now or when it is its turn.
     func enqueue(_ gate: HandshakeGate) {

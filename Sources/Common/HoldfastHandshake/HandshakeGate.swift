@@ -12,9 +12,7 @@ package final class HandshakeGate: ChannelDuplexHandler, RemovableChannelHandler
     package typealias OutboundIn = NIOAny
 
     /// The error for a handshake that exceeds its limit.
-    package struct TooLarge: Error, CustomStringConvertible {
-        package var description: String { "the certificate chain is too large" }
-    }
+    package struct TooLarge: Error {}
 
     /// Tells the gate that the handshake is complete.
     private final class Observer: ChannelInboundHandler, RemovableChannelHandler {
@@ -52,7 +50,7 @@ package final class HandshakeGate: ChannelDuplexHandler, RemovableChannelHandler
     private var isOpen = false
     private var isMember = false
     private var wantsRead = false
-    private let delaysStart: Bool
+    private let isStranger: Bool
     private var isStartPending = false
 
     /// The other end's IP address and the kind of connection.
@@ -80,7 +78,7 @@ package final class HandshakeGate: ChannelDuplexHandler, RemovableChannelHandler
         byteLimit: Int = hostKeyBytes, helloBytes: Int? = nil
     ) throws {
         self.budget = .of(channel.eventLoop, isExpected: isExpected)
-        (self.origin, self.allowance, self.delaysStart) = (origin, byteLimit, !isExpected)
+        (self.origin, self.allowance, self.isStranger) = (origin, byteLimit, !isExpected)
         let observer = Observer {
             guard let helloBytes else { return self.isOpen = true }
             self.allowance += helloBytes
@@ -108,7 +106,7 @@ package final class HandshakeGate: ChannelDuplexHandler, RemovableChannelHandler
 
     /// Lets a TLS client that a stranger has connected to wait for its turn before it sends anything.
     package func channelActive(context: ChannelHandlerContext) {
-        guard self.delaysStart else { return context.fireChannelActive() }
+        guard self.isStranger else { return context.fireChannelActive() }
         (self.isBusy, self.isStartPending) = (true, true)
         self.budget.enqueue(self)
     }
@@ -120,7 +118,12 @@ package final class HandshakeGate: ChannelDuplexHandler, RemovableChannelHandler
     }
 
     package func channelInactive(context: ChannelHandlerContext) {
-        if self.isOpen { self.deliver(upTo: .max) }
+        // The last bytes may say why the other end has refused.
+        if self.isOpen {
+            self.deliver(upTo: .max)
+        } else if !self.isStranger, context.channel.parent == nil {
+            self.step()
+        }
         self.handlerRemoved(context: context)
         context.fireChannelInactive()
     }
@@ -140,7 +143,7 @@ package final class HandshakeGate: ChannelDuplexHandler, RemovableChannelHandler
             self.budget.enqueue(self)
         } else {
             self.isBusy = true
-            self.budget.record(Self.penaltyNanoseconds, of: self.source)
+            if self.isStranger { self.budget.record(Self.penaltyNanoseconds, of: self.source) }
             context.fireErrorCaught(TooLarge())
             context.close(promise: nil)
         }
@@ -157,6 +160,7 @@ package final class HandshakeGate: ChannelDuplexHandler, RemovableChannelHandler
             self.budget.charge(used, to: source)
         }
         self.allowance -= count
+        self.budget.unpaidCount += 1
         // TLS verifies a key in a task of its own, which runs between these two.
         loop.execute { start = Self.processorTime }
         if exchange(&self.isStartPending, with: false) { self.context?.fireChannelActive() }
@@ -164,6 +168,7 @@ package final class HandshakeGate: ChannelDuplexHandler, RemovableChannelHandler
         pay()
         loop.execute {
             pay()
+            self.budget.unpaidCount -= 1
             self.isBusy = false
             self.advance()
         }

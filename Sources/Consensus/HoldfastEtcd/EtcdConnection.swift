@@ -22,6 +22,9 @@ final class EtcdConnection {
     private let endpoint: EtcdSettings.Endpoint
     private let channel: any Channel
     /// A closed channel has no handlers, but this one still knows why it was closed.
+    /// The limit for a handshake, in which etcd lists every authority that it trusts.
+    private static let handshakeBytes = 32 * 1024
+
     private let collector: NIOLoopBound<ResponseCollector>
 
     /// Connects to a member.
@@ -61,7 +64,7 @@ final class EtcdConnection {
                         try HandshakeGate(
                             adding: Self.tlsHandler(context, serverName: name), to: channel,
                             origin: "dialed as etcd", isExpected: true,
-                            byteLimit: HandshakeGate.chainBytes)
+                            byteLimit: Self.handshakeBytes)
                     }
                     try pipeline.addHTTPClientHandlers()
                     try pipeline.addHandler(ResponseCollector())
@@ -201,6 +204,10 @@ final class EtcdConnection {
             return StoreError(
                 "cannot reach etcd at \(endpoint): \(Errno(rawValue: error.errnoCode).fragment)",
                 advice: check)
+        case is HandshakeGate.TooLarge:
+            return StoreError(
+                "the TLS handshake of etcd at \(endpoint) exceeds \(Self.handshakeBytes / 1024) KiB",
+                advice: "list only the authority of its clients in --trusted-ca-file")
         case is NIOSSLExtraError:
             return StoreError(
                 "the certificate of etcd at \(endpoint) is for another name",

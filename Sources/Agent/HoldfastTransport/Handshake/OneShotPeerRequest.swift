@@ -69,7 +69,7 @@ package enum OneShotPeerRequest {
                     let pipeline = channel.pipeline.syncOperations
                     try HandshakeGate(
                         adding: security.clientHandler(), to: channel, origin: "dialed",
-                        isExpected: true)
+                        isExpected: true, helloBytes: Self.maxResponseBytes * 2)
                     try pipeline.addHandler(OneShotPeerRequestHandler(promise, makeRequest))
                 }
             }
