@@ -26,4 +26,5 @@
     dest: "{{ holdfast_salt_file }}"
     owner: root
     mode: "0400"
+  when: not holdfast_witness | bool
   no_log: true
