@@ -98,7 +98,7 @@ final class WriteAdmission {
         let worst = self.monitor.worst.flatMap { isLimited || $0.shortage.isCritical ? $0 : nil }
         guard isLimited || worst != nil else { return completion(nil) }
         let write = write()
-        let grants = isLimited ? request.access.grants(of: request.peer) : []
+        let grants = isLimited ? request.payingGrants : []
         let quota = request.access.quota
         var rate = quota.writtenBytes(isStoreExternal: self.context.hostInfo.store != nil)
         var obstacle = Obstacle(
@@ -120,10 +120,10 @@ final class WriteAdmission {
             return completion(nil)
         }
         let shared = Account.shared(isLimited: isLimited)
-        let accounts: Set<Account> =
-            grants.isEmpty
-            ? [shared, .user(request.peer.quotaID)]
-            : Set(grants.map { .grant($0.account, isGroup: $0.isGroup) })
+        let accounts: [Account] =
+            grants.first.map { [.grant($0.account, isGroup: $0.isGroup)] } ?? [
+                shared, .user(request.peer.quotaID),
+            ]
         let exhausted = accounts.filter { !self.hasCredit($0) }
         guard exhausted.isEmpty else {
             if isLimited, exhausted.contains(shared) {

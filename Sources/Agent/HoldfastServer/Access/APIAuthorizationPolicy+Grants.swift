@@ -121,3 +121,16 @@ extension APIRequest {
         }
     }
 }
+
+extension APIRequest {
+    /// The grants of the one account that pays for this request: the user, or else the first group whose grant covers it.
+    package var payingGrants: [HostConfiguration.AccessControl.Grant] {
+        guard let (kind, name) = self.arguments.grant else { return [] }
+        let grants = self.access.grants(of: self.peer)
+        let covering = grants.filter { APIAuthorizationPolicy.matches($0.names[kind] ?? [], name) }
+        // A lock with a free name needs no grant.
+        let payer = (covering.isEmpty ? grants : covering)
+            .min { ($0.isGroup ? 1 : 0, $0.account) < ($1.isGroup ? 1 : 0, $1.account) }
+        return grants.filter { $0.account == payer?.account && $0.isGroup == payer?.isGroup }
+    }
+}

@@ -83,6 +83,8 @@ final class WriteQuotaTests {
                 "POST /v1/queues/q/tasks", #"{"arguments":["a"],"delay":99}"#, on: user) != nil
         }
         #expect((2...8).contains(first ?? 0))
+        let member = try server.serve(as: APIClientIdentity(userID: 64007, groupID: 64900))
+        #expect(try self.put("b/k", 500, on: member) == nil)
     }
 
     @Test("A user at the quota can remove the fence that a deleted value has left")
