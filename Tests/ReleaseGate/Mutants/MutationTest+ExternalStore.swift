@@ -39,7 +39,20 @@ extension MutationTest {
         Self.onStore(.outages, .v12AddedStandbyCounts, violates: [.leaseIsCovered]),
         Self.onStore(.outages, .v12RemovedStandbyCounts, violates: [.leaseIsCovered]),
         Self.onStore(.outages, .v12OnlyStandbysTakeOver, violates: [.leaseIsCovered]),
-        Self.onStore(.outages, .v12QuarantineFollowsPromise, violates: [.leaseIsCovered]),
+        MutationTest(
+            .v12QuarantineFollowsPromise, .scenario("a host dies during a takeover"),
+            violates: [.leaseIsCovered], maxSeeds: 40
+        ) { seed in
+            MutationScenario.run(
+                seed,
+                configure: {
+                    $0 = $0.on(.etcd)
+                    $0.hasWorker = true
+                }
+            ) {
+                $0.simulation.killWorkerDuringTakeover()
+            }
+        },
         Self.rollBackSuccessor(.v12RolledBackDiskDoesNotPromise, hasWorker: false),
         Self.rollBackSuccessor(.v12RestartedStandbyAsksMembers, hasWorker: true),
         Self.onStore(.stores, .v13LossIsRepaired, violates: [.storeIsHarmless]),
@@ -55,16 +68,27 @@ extension MutationTest {
         Self.onStore(.stores, .v13RepairIsResumed, violates: [.storeIsHarmless]),
         Self.onStore(.stores, .v14StandbyProvesCommit, violates: [.storeIsHarmless]),
         Self.onStore(.stores, .v14VoterOutlastsEmptyStore, violates: [.storeIsHarmless]),
-        Self.onStore(.stores, .v14VoterOutlastsSwap, violates: [.storeIsHarmless]),
+        Self.interruptTakeover(.v14VoterOutlastsSwap, isStored: false, violates: .storeIsHarmless),
         Self.onStore(.stores, .v15VoterChecksRows, violates: [.storeIsHarmless]),
-        Self.onStore(
-            .outages, .v14RivalsHaveGivenUp,
-            violates: [.defect, .leaseIsCovered, .oneConfiguration]),
+        Self.interruptTakeover(.v14RivalsHaveGivenUp, isStored: true, violates: .oneConfiguration),
     ]
 
     private static let lostRowInvariants = Self.lostWriteInvariants.union([
         .durableBeforeReply, .oneConfiguration,
     ])
+
+    private static func interruptTakeover(
+        _ mutant: Mutant, isStored: Bool, violates: Violation.Rule
+    ) -> MutationTest {
+        MutationTest(
+            mutant, .scenario("a standby loses the store while it takes over"),
+            violates: [violates], maxSeeds: 40
+        ) { seed in
+            MutationScenario.run(seed, hosts: 2, configure: { $0 = $0.on(.etcd) }) {
+                $0.simulation.interruptTakeover(afterVersionIsStored: isStored)
+            }
+        }
+    }
 
     private static func takeOverDuringCollection(_ seed: UInt64) -> Violation? {
         let configure = { (settings: inout SimulationSettings) in

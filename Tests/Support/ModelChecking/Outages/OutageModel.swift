@@ -31,7 +31,8 @@ package struct OutageModel: FiniteModel {
             switch self {
             case .standbyProvesCommit, .resignsOnlyForSuccessor, .repairIsResumed:
                 ("I32", Bounds.small[1].1)
-            case .standbysConfirmRepair, .uploadIsMarked: ("I4", Bounds.small[1].1)
+            case .standbysConfirmRepair: ("I6", Bounds.small[1].1)
+            case .uploadIsMarked: ("I4", Bounds.small[1].1)
             default: ("I6", Bounds.small[0].1)
             }
         }

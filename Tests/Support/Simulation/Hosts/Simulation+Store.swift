@@ -127,6 +127,11 @@ extension Simulation {
     }
 
     private mutating func failStoreCall(_ call: StoreCallInFlight, isRefused: Bool = false) {
+        if self.store.episode?.takeovers ?? .max < .max, self.now < self.store.slowness.until,
+            self.store.slowness.commitTime <= self.settings.lease.leaseDuration / 5
+        {
+            self.checker.fail(.storeIsHarmless, "a commit of at most T/5 timed out")
+        }
         self.store.connections[call.host] = nil
         self.respond(
             .failure(StoreError("the store does not respond", advice: "wait")), to: call,
@@ -203,6 +208,11 @@ extension Simulation {
                 self.checker.fail(
                     .leaseIsCovered, "\(self.names[host]) takes over, but is no standby")
             }
+        }
+        if let previous, previous.state == .loading, head.version < previous.version,
+            self.checker.membership.successors[previous.version]?.voters == [previous.voter]
+        {
+            self.checker.fail(.oneConfiguration, "\(self.names[host]) undoes a complete takeover")
         }
         if head.state != .loading { self.checker.completeTakeover(head.takeoverVersion, by: host) }
         self.store.standbys[host] = head.standbys
@@ -488,6 +498,46 @@ extension Simulation {
         self.restoreStore(replica)
         self.store.damagedCluster = head.cluster
         self.run(for: .seconds(10))
+    }
+
+    /// Cuts the voter of two hosts off from the store, and then the standby instead, in the middle of its takeover.
+    ///
+    /// If the standby has stored its version by then, the voter does not hear of that. Otherwise the store fails next.
+    package mutating func interruptTakeover(afterVersionIsStored: Bool) {
+        guard let head = self.store.head, let voter = self.names.firstIndex(of: head.voter.host)
+        else { return self.fail("the store has no voter") }
+        let (standby, duration) = (1 - voter, self.settings.lease.leaseDuration * 2)
+        let episode = SimulatedStore.Episode(
+            until: self.now + duration * 2, freezes: self.statistics.freezes)
+        self.provokeTakeover(from: voter, untilVersionIsStored: afterVersionIsStored)
+        self.store.cutUntil = [standby: self.now + duration]
+        if afterVersionIsStored { self.cut(standby, voter, for: duration) }
+        self.run(for: self.settings.lease.heartbeatInterval * 3 / 2)
+        self.stopStore(for: duration)
+        self.run(for: duration)
+        if !afterVersionIsStored { self.check(episode) }
+    }
+
+    /// Kills the last host, whose lease rests on promises, at the moment of a standby's swap.
+    package mutating func killWorkerDuringTakeover() {
+        guard let head = self.store.head, let voter = self.names.firstIndex(of: head.voter.host)
+        else { return self.fail("the store has no voter") }
+        self.provokeTakeover(from: voter, untilVersionIsStored: false)
+        self.killAgent(self.names.count - 1)
+        self.run(for: self.settings.lease.leaseDuration * 2)
+    }
+
+    private mutating func provokeTakeover(from voter: Int, untilVersionIsStored: Bool) {
+        let version = self.store.head?.version
+        self.cutFromStore(voter, for: self.settings.lease.leaseDuration * 2)
+        for _ in 0..<50_000 {
+            guard
+                version
+                    == (untilVersionIsStored
+                        ? self.chosenConfiguration?.version : self.store.head?.version)
+            else { return }
+            self.run(for: .microseconds(200))
+        }
     }
 
     private mutating func restoreStore(_ state: MemoryStore) {
