@@ -360,6 +360,10 @@ extension PeerNetwork {
         self.awaitingHello.remove(channel)
     }
 
+    func hasPeer(with key: Identifier128) -> Bool {
+        self.peers.values.contains { $0.info.key == key }
+    }
+
     /// Validates a hello and, if it is accepted, makes `channel` the inbound connection from its
     /// sender.
     ///

@@ -5,21 +5,30 @@ import Synchronization
 /// The share of an event loop's processor time for connections that have not authenticated.
 ///
 /// Once it is spent, their input waits, and the source that has used least goes first. A loop has one budget
-/// for strangers, and one for the connections that it expects.
+/// for each kind of connection.
 package final class HandshakeBudget {
-    /// The budget is one part in this many.
-    private static let parts: Int64 = 5
-    /// How far the work may run ahead of its share, which permits a burst of 30 ms.
-    private static let lead = TimeAmount.milliseconds(150)
+    enum Kind: Int, CaseIterable {
+        case expected
+        case stranger
+        /// A stranger whose handshake is large enough to make one step long.
+        case large
+
+        /// The budget is one part in this many.
+        var parts: Int64 { [5, 10, 40][self.rawValue] }
+    }
+
     /// The time after which past use counts half.
     private static let halfLife = TimeAmount.seconds(5)
-    /// The use, in nanoseconds, that counts as a flood.
-    private static let floodNanoseconds: Int64 = 500_000_000
 
     private static let budgets = ThreadSpecificVariable<NIOLoopBoundBox<[HandshakeBudget]>>()
     private static let flood = Mutex<String?>(nil)
 
     private let loop: any EventLoop
+    private let parts: Int64
+    /// How far the work may run ahead of its share, which permits a burst of 20 ms.
+    private var lead: TimeAmount { .milliseconds(20 * self.parts) }
+    /// The use that counts as a flood.
+    private var floodNanoseconds: Int64 { Self.halfLife.nanoseconds / self.parts }
     /// The time at which all work is paid off (generic cell rate algorithm).
     private var paidUntil = NIODeadline.distantPast
     private var waiting: [HandshakeGate] = []
@@ -32,20 +41,22 @@ package final class HandshakeBudget {
     private var lastDecay = NIODeadline.now()
     private var nextReport = NIODeadline.distantPast
 
-    private init(_ loop: any EventLoop) { self.loop = loop }
+    private init(_ kind: Kind, _ loop: any EventLoop) {
+        (self.parts, self.loop) = (kind.parts, loop)
+    }
 
-    static func of(_ loop: any EventLoop, isExpected: Bool) -> HandshakeBudget {
-        let pair =
+    static func of(_ kind: Kind, on loop: any EventLoop) -> HandshakeBudget {
+        let all =
             Self.budgets.currentValue
-            ?? .init([HandshakeBudget(loop), HandshakeBudget(loop)], eventLoop: loop)
-        Self.budgets.currentValue = pair
-        return pair.value[isExpected ? 1 : 0]
+            ?? .init(Kind.allCases.map { HandshakeBudget($0, loop) }, eventLoop: loop)
+        Self.budgets.currentValue = all
+        return all.value[kind.rawValue]
     }
 
     /// Returns the main source of a flood on any loop since the last call, or `nil` if there was none.
     package static func takeFloodSource() -> String? { Self.flood.withLock { $0.take() } }
 
-    private var hasCredit: Bool { self.unpaidCount == 0 && self.paidUntil <= .now() + Self.lead }
+    private var hasCredit: Bool { self.unpaidCount == 0 && self.paidUntil <= .now() + self.lead }
 
     /// Lets a connection take a step, now or when it is its turn.
     func enqueue(_ gate: HandshakeGate) {
@@ -60,7 +71,7 @@ package final class HandshakeBudget {
         guard !self.isScheduled, !self.waiting.isEmpty else { return }
         self.isScheduled = true
         // The pause lets the loop read its other sockets between two steps.
-        let delay = max(self.paidUntil - NIODeadline.now() - Self.lead, .microseconds(50))
+        let delay = max(self.paidUntil - NIODeadline.now() - self.lead, .microseconds(50))
         self.loop.assumeIsolated().scheduleTask(in: delay) {
             self.isScheduled = false
             let next = self.waiting.min { self.usage[$0.source] ?? 0 < self.usage[$1.source] ?? 0 }
@@ -74,7 +85,7 @@ package final class HandshakeBudget {
 
     /// Pays for work that has been done.
     func charge(_ nanoseconds: Int64, to source: String) {
-        self.paidUntil = max(self.paidUntil, .now()) + .nanoseconds(nanoseconds * Self.parts)
+        self.paidUntil = max(self.paidUntil, .now()) + .nanoseconds(nanoseconds * self.parts)
         self.record(nanoseconds, of: source)
     }
 
@@ -90,7 +101,7 @@ package final class HandshakeBudget {
         }
         self.usage[source] = max(0, self.usage[source, default: 0] + nanoseconds)
         self.total = max(0, self.total + nanoseconds)
-        guard self.total > Self.floodNanoseconds, now > self.nextReport else { return }
+        guard self.total > self.floodNanoseconds, now > self.nextReport else { return }
         self.nextReport = now + .seconds(1)
         let heaviest = self.usage.max { $0.value < $1.value }?.key
         Self.flood.withLock { $0 = heaviest }

@@ -39,11 +39,13 @@ package final class HandshakeGate: ChannelDuplexHandler, RemovableChannelHandler
     /// The use that a handshake counts as if it exceeds its limit.
     private static let penaltyNanoseconds: Int64 = 50_000_000
 
-    private let budget: HandshakeBudget
+    private var budget: HandshakeBudget
     private let origin: String
     private var context: ChannelHandlerContext?
     private var input = ByteBuffer()
     private var allowance: Int
+    /// The input that remains until a handshake counts as large.
+    private var smallAllowance = 2560
     private var usedNanoseconds: Int64 = 0
     /// Whether a step is waiting or in progress.
     private var isBusy = false
@@ -77,11 +79,12 @@ package final class HandshakeGate: ChannelDuplexHandler, RemovableChannelHandler
         isExpected: Bool,
         byteLimit: Int = hostKeyBytes, helloBytes: Int? = nil
     ) throws {
-        self.budget = .of(channel.eventLoop, isExpected: isExpected)
+        self.budget = .of(isExpected ? .expected : .stranger, on: channel.eventLoop)
         (self.origin, self.allowance, self.isStranger) = (origin, byteLimit, !isExpected)
         let observer = Observer {
             guard let helloBytes else { return self.isOpen = true }
             self.allowance += helloBytes
+            self.smallAllowance += helloBytes
         }
         let pipeline = channel.pipeline.syncOperations
         try pipeline.addHandler(self, position: position)
@@ -139,6 +142,10 @@ package final class HandshakeGate: ChannelDuplexHandler, RemovableChannelHandler
         } else if self.input.readableBytes == 0 {
             if exchange(&self.wantsRead, with: false) { context.read() }
         } else if self.allowance > 0 {
+            if self.isStranger, self.smallAllowance == 0 {
+                (self.budget, self.usedNanoseconds) = (.of(.large, on: context.eventLoop), 0)
+                self.smallAllowance = .max / 2
+            }
             self.isBusy = true
             self.budget.enqueue(self)
         } else {
@@ -152,7 +159,12 @@ package final class HandshakeGate: ChannelDuplexHandler, RemovableChannelHandler
     /// Passes on as much input as the limit allows, and pays for it.
     func step() {
         guard let loop = self.context?.eventLoop.assumeIsolated() else { return }
-        let (source, count) = (self.source, min(self.allowance, self.input.readableBytes))
+        let (source, count) = (
+            self.source,
+            min(
+                self.allowance, self.isStranger ? self.smallAllowance : .max,
+                self.input.readableBytes)
+        )
         var start = Self.processorTime
         func pay() {
             let used = Self.processorTime - start
@@ -160,6 +172,7 @@ package final class HandshakeGate: ChannelDuplexHandler, RemovableChannelHandler
             self.budget.charge(used, to: source)
         }
         self.allowance -= count
+        self.smallAllowance -= count
         self.budget.unpaidCount += 1
         // TLS verifies a key in a task of its own, which runs between these two.
         loop.execute { start = Self.processorTime }

@@ -21,10 +21,10 @@ final class EtcdConnection {
 
     private let endpoint: EtcdSettings.Endpoint
     private let channel: any Channel
-    /// A closed channel has no handlers, but this one still knows why it was closed.
     /// The limit for a handshake, in which etcd lists every authority that it trusts.
     private static let handshakeBytes = 32 * 1024
 
+    /// A closed channel has no handlers, but this one still knows why it was closed.
     private let collector: NIOLoopBound<ResponseCollector>
 
     /// Connects to a member.

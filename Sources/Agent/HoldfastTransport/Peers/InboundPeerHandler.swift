@@ -3,6 +3,7 @@ internal import HoldfastCore
 import HoldfastHandshake
 internal import HoldfastTrust
 internal import NIOCore
+internal import NIOTLS
 import Synchronization
 
 /// Handles a connection that a peer dialed: replies to the peer's hello, and then receives frames.
@@ -83,6 +84,16 @@ final class InboundPeerHandler: ChannelInboundHandler {
         self.phase = .closing
         self.network.inboundDidClose(context.channel, of: self.sender)
         context.fireChannelInactive()
+    }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if case .handshakeCompleted? = event as? TLSUserEvent,
+            let key = context.pipeline.syncOperations.peerKey,
+            self.network.hasPeer(with: key.fingerprint)
+        {
+            self.gate.take()?.open()
+        }
+        context.fireUserInboundEventTriggered(event)
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
