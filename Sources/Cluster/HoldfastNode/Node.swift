@@ -456,12 +456,15 @@ package struct Node: Sendable {
             self.didActivate(activation)
         }
         let wasInCluster = self.configuration != nil
+        let hasSwitched = self.membership.hasSwitchedEarly
         let isNewer = self.membership.didWrite(through: number)
         // This must precede the switch to the newest configuration, which restarts the transition.
         if let activation = self.reconfiguration.didWrite(through: number) {
             self.didActivate(activation)
         }
-        if isNewer {
+        if isNewer, hasSwitched {
+            self.startStateTransferIfNeeded()
+        } else if isNewer {
             if wasInCluster { self.didSeal() } else { self.didJoinCluster() }
         }
         self.outbox.releaseReplies(through: number)

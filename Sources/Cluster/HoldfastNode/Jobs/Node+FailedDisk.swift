@@ -12,6 +12,12 @@ extension Node {
 
     /// Acts on the length of the current stall, and sets a timer for as long as it lasts.
     mutating func checkDisks() {
+        // The voters renew a lease only under their own version.
+        if self.session.isDiskStalled, !self.reconfiguration.isActivating,
+            self.membership.switchEarly()
+        {
+            self.didSeal()
+        }
         let now = self.now.clocks
         let starts = [self.session.diskStallStart, self.session.directoryStallStart]
         let stall = starts.compactMap { $0.map(now.holderElapsed) }.max()

@@ -265,14 +265,34 @@ struct Membership: Sendable {
     /// it was applied.
     mutating func didWrite(through number: UInt64) -> Bool {
         guard let writing = self.writing, writing.number <= number else { return false }
+        if !self.hasSwitchedEarly { self.switchConfiguration(to: writing.configuration) }
         self.writing = nil
+        return true
+    }
+
+    /// Whether the configuration that is being persisted is already in effect (D6).
+    var hasSwitchedEarly: Bool {
+        self.isSealing && self.writing?.configuration == self.configuration
+    }
+
+    /// Applies a pending configuration of the same cluster before it is durable, and returns whether there was one.
+    ///
+    /// `isSealing` stays true, so this host neither votes nor serves rows under it yet.
+    mutating func switchEarly() -> Bool {
+        guard let next = self.writing?.configuration, next.cluster == self.configuration?.cluster,
+            !self.hasSwitchedEarly
+        else { return false }
+        self.switchConfiguration(to: next)
+        return true
+    }
+
+    private mutating func switchConfiguration(to next: ClusterConfiguration) {
         let isFirst = self.configuration == nil
         self.previousVersion = self.configuration?.version ?? 0
-        self.configuration = writing.configuration
+        self.configuration = next
         self.revision += 1
         // For later configurations, the caller invokes `update`, which reports the changes.
         if isFirst { self.activateMembers() }
-        return true
     }
 }
 

@@ -101,9 +101,10 @@ extension Node {
         self.membership.adopt(next, onceWritten: number, wasVoting: self.mayVote)
         // mutant m4SealIsDurable: self.write(mark, number: number)
         self.write(mark + [.configuration(next.bytes)], number: number)
+        if self.session.isDiskStalled { self.outbox.setTimer(.diskCheck, after: .nanoseconds(1)) }
     }
 
-    /// Switches to the next configuration once it is durable.
+    /// Switches to the next configuration once it is durable, or if the disk is stalled (D6).
     ///
     /// Responses to requests from the previous version no longer count (M7).
     mutating func didSeal() {

@@ -276,6 +276,28 @@ struct ExternalStoreTests {
         #expect(cluster.voterNames(at: c) == "b")
     }
 
+    @Test("A voter whose disk hangs is replaced, and keeps the job that only it can run (D6, V9)")
+    func hungVoter() throws {
+        var cluster = try self.cluster(standbys: 1)
+        let (free, pinned) = (try self.startJob(on: a, &cluster), key("pinned"))
+        var spec = JobSpec(command: ["/bin/job"])
+        spec.placement.require = [Label(name: "host", value: a.text)]
+        _ = cluster.perform(.change(pinned, .declare(spec)), at: a)
+        cluster.run(for: .seconds(2))
+        let run = try #require(cluster.liveRun(of: pinned, on: a))
+        cluster.hangingDisks = [a]
+        cluster.deliver(.diskStalled(true), to: a, after: .zero)
+        self.expectLeases(&cluster, for: .seconds(30))
+        #expect(cluster.voterNames(at: c) == "b" && cluster.liveRun(of: pinned, on: a) == run)
+        #expect(cluster.runners(of: free).map { $0 == a } == [false])
+        cluster.set("x", to: "1", at: c)
+        cluster.hangingDisks = []
+        cluster.crashAgent(a)
+        cluster.start(a)
+        cluster.run(for: .seconds(10))
+        #expect(cluster.value(of: "x", at: a) == "1" && cluster.liveRun(of: pinned, on: a) == run)
+    }
+
     @Test("A voter that reaches only the store gives way before other hosts lose their leases (V9)")
     func isolatedVoter() throws {
         var cluster = try self.cluster()

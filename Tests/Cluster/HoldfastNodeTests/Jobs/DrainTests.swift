@@ -74,6 +74,26 @@ struct DrainTests {
         #expect(cluster.hosts[name("b")]?.node?.candidates.count { !$0.hasFailedDisk } == 3)
     }
 
+    @Test("D6: A host whose disk hangs keeps its lease through reconfigurations, and does not vote")
+    func hungDiskDuringReconfiguration() throws {
+        var cluster = try TestCluster.serving()
+        let (host, other, pinned) = (name("a"), name("b"), key("pinned"))
+        Self.declare(pinned, Self.service { $0.placement = Self.pinned(host) }, &cluster)
+        cluster.run(for: .seconds(8))
+        let run = try #require(cluster.liveRun(of: pinned, on: host))
+        cluster.hangingDisks = [host]
+        cluster.deliver(.diskStalled(true), to: host, after: .zero)
+        let changes: [NodeRequest] = [
+            .setReplacementDelay(.seconds(100)), .setReplacementDelay(nil), .setVoters(1, [other]),
+        ]
+        for change in changes {
+            try cluster.changeMembership(change, at: other)
+            let hasLostLease = cluster.run(until: { !$0.isServing(host) }, within: .seconds(8))
+            #expect(!hasLostLease && cluster.hosts[host]?.node?.mayVote == false)
+        }
+        #expect(cluster.liveRun(of: pinned, on: host) == run)
+    }
+
     /// Returns a three-host cluster that runs `count` services, and the keys of those services.
     private static func running(_ count: Int) throws -> (TestCluster, [Key]) {
         var cluster = try TestCluster.serving()

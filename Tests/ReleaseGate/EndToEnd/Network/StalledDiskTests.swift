@@ -116,6 +116,28 @@ extension EndToEndTests.NetworkTests {
             }
         }
 
+        @Test("A witness whose disk hangs says so, and no job stops (D6)", .timeLimit(.minutes(3)))
+        func witness() throws {
+            try Cluster.run(Network.options(canStall: true)) { cluster in
+                let (first, witness) = (try cluster.startUnjoined(), cluster.hosts[2])
+                try cluster.hosts[1].join(first)
+                try witness.join(first, asWitness: true)
+                try cluster.apply("  web: {command: [sleep, '1000']}\n")
+                let run = try cluster.waitUntilRunning("web")
+                try cluster.retryUntilSuccess("holdfast status | grep '^quorum: 3 of 3'")
+                try witness.disk?.stall()
+                try cluster.retryUntilSuccess(
+                    "holdfast status | grep 'are stalled in'", at: witness)
+                try MonotonicClock.wait(40, until: "the servers to miss the witness") {
+                    try first.api.send(.status).missing.map(\.host) == [witness.name]
+                }
+                witness.disk?.resume()
+                try cluster.retryUntilSuccess("holdfast status", at: witness)
+                try cluster.retryUntilSuccess("holdfast status | grep '^quorum: 3 of 3'")
+                #expect(try cluster.waitUntilRunning("web").token == run.token)
+            }
+        }
+
         @Test(
             "No job pauses while every disk takes six seconds for a write (S11)", .timed,
             .timeLimit(.minutes(3)))
