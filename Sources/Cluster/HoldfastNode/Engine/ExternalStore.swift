@@ -83,6 +83,8 @@ struct ExternalStore: Sendable {
         var replacesOther = false
         /// The version of the swap, which the first commit that can change a row records.
         var takeoverVersion: UInt64 = 0
+        /// Whether every member has sent its watermark to this voter (V7).
+        var hasHeardFromAll = false
     }
 
     /// A call that is repeated until it has a response (V3).
@@ -428,6 +430,7 @@ struct ExternalStore: Sendable {
             next.head.state =
                 !context.isWillingToVote ? .leaving : self.isIsolated ? .isolated : .serving
             next.head.recordTakeover(owned.takeoverVersion)
+            if owned.hasHeardFromAll, !self.lacksKnownChange(next.head) { next.head.takeovers = [] }
             let latest = (self.watermarkWrite, self.storedWatermark?.commitNumber ?? 0)
             if context.acceptor.durableWrite >= self.watermarkWrite { self.storingChange = latest }
             if context.acceptor.durableWrite >= self.storingChange.write {

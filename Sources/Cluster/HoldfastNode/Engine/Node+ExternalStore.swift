@@ -331,6 +331,9 @@ extension Node {
             balance += self.isSilent(host) ? -1 : 1
         }
         self.externalStore.isIsolated = balance < 0
+        if self.members.allSatisfy({ $0.isLeaving || !self.isSilent($0.host) }) {
+            self.externalStore.ownership?.hasHeardFromAll = true
+        }
         let members = self.members.lazy.filter { !$0.isLeaving }.map(\.acceptor)
         self.externalStore.ownership?.standbys.formIntersection(members)
         let successors = self.externalStore.successors

@@ -28,7 +28,7 @@ package struct StoreHead: Hashable, Sendable {
     }
 
     struct Takeover: Hashable, Sendable {
-        static let limit = 4
+        static let limit = 64
 
         let version: UInt64
         /// The ceiling from before it.
@@ -60,7 +60,7 @@ package struct StoreHead: Hashable, Sendable {
     package var checksum: UInt64?
     /// The latest change that the voter knew to be on its own disk (V13).
     package var storedChange: UInt64 = 0
-    /// The latest takeovers, oldest first, among which a recovery finds the start of a fork (V7).
+    /// The takeovers since all members were last in contact, among which a recovery finds the start of a fork (V7).
     var takeovers: [Takeover] = []
     /// The fields of a later release, which a rewrite keeps.
     var unknownFields = UnknownFields()

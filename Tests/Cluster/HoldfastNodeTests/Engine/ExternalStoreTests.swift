@@ -578,6 +578,43 @@ struct ExternalStoreTests {
         #expect(["x", "y"].map { cluster.value(of: $0, at: c) } == ["new", "new"])
     }
 
+    @Test("A recovery undoes no deletion, although the fork has had many takeovers (V7)")
+    func longFork() throws {
+        var cluster = try TestCluster.joined([a, b]) {
+            ($0.storeHosts, $0.tombstoneThreshold) = (Set(Self.names), 0)
+        }
+        let deleted = ["deleted", "second", "third"].map { EntryID(key: key($0)) }
+        for entry in deleted { cluster.set(entry.key.text, to: "1", at: a) }
+        cluster.crashAgent(b)
+        let snapshot = cluster.store
+        let deletion = EntryDeletion(at: cluster.currentTime.wall)
+        for entry in deleted {
+            _ = cluster.perform(.changeEntry(entry, .delete(deletion), within: nil), at: a)
+        }
+        cluster.run(for: .seconds(120))
+        try #require(cluster.store[deleted[0].register.storeKey] == nil)
+        cluster.set("kept", to: "1", at: a)
+        cluster.crashAgent(a)
+        cluster.store = snapshot
+        for number in 1...6 {
+            cluster.crashAgent(b)
+            cluster.start(b)
+            cluster.run(for: .seconds(number == 1 ? 5 : 2))
+            cluster.set("forked\(number)", to: "1", at: b)
+        }
+        cluster.start(a)
+        cluster.run(for: .seconds(15))
+        #expect(try self.head(cluster).state == .diverged)
+        try cluster.changeMembership(.recover(lost: []), at: b)
+        cluster.run(for: .seconds(15))
+        let values = ["deleted", "kept", "forked1", "forked6"].map { cluster.value(of: $0, at: b) }
+        #expect(values == [nil, "1", "1", "1"])
+        cluster.crashAgent(b)
+        cluster.start(b)
+        cluster.run(for: .seconds(10))
+        #expect(try self.head(cluster).takeoverVersion > 0 && self.head(cluster).takeovers.isEmpty)
+    }
+
     @Test("A fork is found even after the new voter has made more commits than were lost (V7)")
     func shortFork() throws {
         var cluster = try self.cluster(standbys: 1)
