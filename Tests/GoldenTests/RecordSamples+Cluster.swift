@@ -73,7 +73,7 @@ extension RecordSamples {
             cluster: Identifier128(high: 1, low: 2), version: 3,
             voter: .init(host: self.host, acceptor: self.identifier),
             nonce: 4, state: .serving, leaseDuration: .seconds(5),
-            longestLeaseDuration: .seconds(6), commitNumber: 12,
+            longestLeaseDuration: .seconds(6), proposedLeaseDuration: .seconds(8), commitNumber: 12,
             lastChange: 11, takeoverVersion: 2, takeoverCommit: 7, ceiling: 99,
             standbys: [self.nonce], checksum: 13, storedChange: 10,
             takeovers: [.init(version: 2, ceiling: 14)])

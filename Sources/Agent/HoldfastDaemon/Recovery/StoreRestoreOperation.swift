@@ -61,7 +61,7 @@ final class StoreRestoreOperation {
         completion: @escaping Step
     ) {
         self.call(.list(after: last, limit: Self.pageLimit)) { page in
-            self.longestLease = max(self.longestLease, self.head?.longestLeaseDuration ?? .zero)
+            self.longestLease = max(self.longestLease, self.head?.leaseBound ?? .zero)
             self.checksum &+= page.rows.checksum
             guard page.rows.count == Self.pageLimit || self.checksum == self.head?.checksum else {
                 return self.refuse(

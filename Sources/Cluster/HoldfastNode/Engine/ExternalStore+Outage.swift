@@ -79,7 +79,7 @@ extension ExternalStore {
     private mutating func sendPromisedReplies(_ outbox: inout Outbox) {
         // M19: a successor takes its quarantine from the head.
         guard let owned = self.ownership,
-            (owned.loss?.head ?? owned.head).longestLeaseDuration >= self.currentLease.leaseDuration
+            (owned.loss?.head ?? owned.head).leaseBound >= self.currentLease.leaseDuration
         else { return }
         for reply in self.renewals.pop(promisedBy: self.successors) {
             outbox.send(reply.message, to: reply.host)

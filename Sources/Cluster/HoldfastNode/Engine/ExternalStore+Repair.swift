@@ -105,7 +105,7 @@ extension ExternalStore {
         loss.earliestNanoseconds =
             found.voter == self.localVoter
             ? owned.loss?.earliestNanoseconds ?? loss.earliestNanoseconds
-            : outbox.deadline(after: found.longestLeaseDuration)
+            : outbox.deadline(after: found.leaseBound)
         self.ownership?.head = found
         self.startRepair(of: loss)
     }

@@ -268,8 +268,8 @@ extension ExternalStore {
         let standbys = Set(head.standbys + [head.voter.acceptor]).subtracting([next.voter.acceptor])
         next.standbys = standbys.sorted()
         // M19: the store may have lost the commit that lengthened the leases.
-        next.longestLeaseDuration = max(
-            head.longestLeaseDuration, context.configuration.longestLeaseDuration)
+        next.longestLeaseDuration = max(head.leaseBound, context.configuration.longestLeaseDuration)
+        next.proposedLeaseDuration = nil
         next.nonce = outbox.randomness.next()
         next.state = .loading
         next.commitNumber += 1

@@ -20,6 +20,8 @@ struct ExternalStore: Sendable {
         let configuration: ClusterConfiguration
         /// The newest version that this host knows, including one that is not durable yet.
         let newestVersion: UInt64
+        /// The lease duration of the configuration that this host is proposing.
+        let proposedLeaseDuration: Duration?
         let acceptor: Acceptor
         /// Whether this host has started a recovered cluster, and has not activated it yet.
         let isRecovering: Bool
@@ -422,6 +424,7 @@ struct ExternalStore: Sendable {
         if context.configuration.version == owned.version {
             next.head.leaseDuration = context.configuration.leaseDuration
             next.head.longestLeaseDuration = context.configuration.longestLeaseDuration
+            next.head.proposedLeaseDuration = context.proposedLeaseDuration
         }
         // mutant v10UploadIsMarked: false
         if owned.stage == .creating || self.queue.isUploading {

@@ -12,7 +12,7 @@ extension Node {
         guard let configuration = self.configuration else { return nil }
         return ExternalStore.Context(
             configuration: configuration, newestVersion: self.membership.newestVersion,
-            acceptor: self.acceptor,
+            proposedLeaseDuration: self.voterChange.next?.leaseDuration, acceptor: self.acceptor,
             // While a recovery is written, the acceptor is reset and the configuration is the old one.
             isRecovering: self.isRecovering && !self.membership.isSealing,
             isCollecting: self.recovery.isCollecting,

@@ -45,6 +45,8 @@ package struct StoreHead: Hashable, Sendable {
     /// The lease duration of the configuration, and its bound on all outstanding leases (M19).
     package var leaseDuration: Duration
     package var longestLeaseDuration: Duration
+    /// The lease duration that the voter is proposing, which it may use before the next commit (M19).
+    package var proposedLeaseDuration: Duration?
     /// A counter that increases with each commit of this cluster.
     package var commitNumber: UInt64 = 1
     /// The number of the latest commit that changed the rows, the voter, the standbys or a duration.
@@ -74,6 +76,11 @@ package struct StoreHead: Hashable, Sendable {
             takeoverVersion: self.takeoverVersion, takeoverCommit: self.takeoverCommit)
     }
 
+    /// A bound on all leases that the voter may grant under this head (M19).
+    package var leaseBound: Duration {
+        max(self.longestLeaseDuration, self.proposedLeaseDuration ?? .zero)
+    }
+
     /// Records the takeover with a version, unless that has been done.
     mutating func recordTakeover(_ version: UInt64) {
         guard version > self.takeoverVersion else { return }
@@ -101,7 +108,7 @@ package struct StoreHead: Hashable, Sendable {
 }
 
 extension StoreHead {
-    private static let format: UInt8 = 4
+    private static let format: UInt8 = 5
 
     /// The encoded head: a format version, followed by the fields in order.
     package var bytes: [UInt8] {
@@ -123,6 +130,7 @@ extension StoreHead {
         out.write(list: self.standbys) { $0.write($1) }
         out.write(self.checksum) { $0.write($1) }
         out.write(self.storedChange)
+        out.write(self.proposedLeaseDuration) { $0.write($1) }
         out.write(list: self.takeovers) {
             $0.write($1.version)
             $0.write($1.ceiling)
@@ -152,6 +160,9 @@ extension StoreHead {
             })
         self.checksum = try input.optional { (r) throws(WireFormatError) in try r.integer() }
         self.storedChange = try input.counter()
+        self.proposedLeaseDuration = try input.optional { (r) throws(WireFormatError) in
+            try r.leaseDuration()
+        }
         self.takeovers = try input.list(limit: Takeover.limit) { (r) throws(WireFormatError) in
             Takeover(version: try r.counter(), ceiling: try r.counter())
         }

@@ -151,6 +151,32 @@ struct ExternalStoreTests {
         }
     }
 
+    @Test(
+        "An outage that begins as the term rises ends no lease (M19, V12)",
+        arguments: [false, true])
+    func outageAsTermRises(hasRisen: Bool) throws {
+        var cluster = try self.cluster(standbys: 1)
+        cluster.lease = .defaults(leaseDuration: .seconds(12))
+        for host in Self.names {
+            cluster.run(for: .seconds(5))
+            cluster.crashAgent(host)
+            cluster.start(host)
+        }
+        let isReached = cluster.run(
+            until: { [a] in
+                let node = $0.hosts[a]?.node
+                let configuration = hasRisen ? node?.configuration : node?.voterChange.next
+                return configuration?.leaseDuration == .seconds(12)
+            }, within: .seconds(20))
+        try #require(isReached)
+        cluster.isStoreDown = true
+        cluster.run(for: .seconds(1))
+        self.expectLeases(&cluster, for: .seconds(20))
+        cluster.isStoreDown = false
+        self.expectLeases(&cluster, for: .seconds(20))
+        #expect(try self.head(cluster).leaseDuration == .seconds(12))
+    }
+
     @Test("Leases end while a standby is down, but not while a host without the engine is (V12)")
     func secondFailure() throws {
         var cluster = try self.cluster(standbys: 1)
