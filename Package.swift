@@ -147,7 +147,7 @@ let package = Package(
         module(
             "Consensus/HoldfastPostgreSQL",
             ["HoldfastEngine", "HoldfastStoreSettings", "HoldfastSystem", system]),
-        module("Common/HoldfastHandshake", [nioCore, nioPosix, nioTLS]),
+        module("Common/HoldfastHandshake", ["HoldfastLinux", nioCore, nioPosix, nioTLS]),
         module(
             "Consensus/HoldfastEtcd",
             [

@@ -618,7 +618,7 @@ extension APILoopState {
     /// Shows each flood in the status for a minute, for the life of the process.
     private func reportHandshakeFloods() {
         let warning = HandshakeBudget.takeFloodSource().map {
-            "a flood of TLS handshakes without a valid key comes mostly from \($0). Joins "
+            "a flood of connections without a valid key comes mostly from \($0). Joins "
                 + "and remote clients may be slow. Stop the program there, or block the address if no member has it"
         }
         self.node.setWarnings(warning.map { [$0] } ?? [], about: "handshakes")

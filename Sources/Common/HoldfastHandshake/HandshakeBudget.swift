@@ -1,4 +1,4 @@
-import NIOCore
+package import NIOCore
 import NIOPosix
 import Synchronization
 
@@ -55,6 +55,24 @@ package final class HandshakeBudget {
 
     /// Returns the main source of a flood on any loop since the last call, or `nil` if there was none.
     package static func takeFloodSource() -> String? { Self.flood.withLock { $0.take() } }
+
+    /// Whether the current thread's loop has been flooded in the last seconds.
+    package static var isFlooded: Bool {
+        Self.budgets.currentValue?.value.contains { .now() < $0.nextReport + Self.halfLife } == true
+    }
+
+    /// Counts a connection that made room for a newer one, so that a flood without any handshake is reported too.
+    ///
+    /// Accepting is not paced, because a full backlog would also keep members out.
+    package static func recordEviction(of channel: any Channel) {
+        Self.of(.stranger, on: channel.eventLoop)
+            .record(500_000, of: Self.source(channel.remoteAddress, "waiting connections"))
+    }
+
+    static func source(_ address: SocketAddress?, _ origin: String) -> String {
+        let text = address?.ipAddress ?? "an unknown address"
+        return "\(text.dropFirst(text.hasPrefix("::ffff:") ? 7 : 0)) (\(origin))"
+    }
 
     private var hasCredit: Bool { self.unpaidCount == 0 && self.paidUntil <= .now() + self.lead }
 

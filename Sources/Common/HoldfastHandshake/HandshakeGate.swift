@@ -1,4 +1,4 @@
-import Glibc
+import HoldfastLinux
 package import NIOCore
 import NIOTLS
 
@@ -56,10 +56,7 @@ package final class HandshakeGate: ChannelDuplexHandler, RemovableChannelHandler
     private var isStartPending = false
 
     /// The other end's IP address and the kind of connection.
-    private(set) lazy var source: String = {
-        let address = self.context?.remoteAddress?.ipAddress ?? "an unknown address"
-        return "\(address.dropFirst(address.hasPrefix("::ffff:") ? 7 : 0)) (\(self.origin))"
-    }()
+    private(set) lazy var source = HandshakeBudget.source(self.context?.remoteAddress, self.origin)
 
     /// Adds a gate and a TLS handler to a channel.
     ///
@@ -165,9 +162,9 @@ package final class HandshakeGate: ChannelDuplexHandler, RemovableChannelHandler
                 self.allowance, self.isStranger ? self.smallAllowance : .max,
                 self.input.readableBytes)
         )
-        var start = Self.processorTime
+        var start = Clocks.threadCPUNanoseconds()
         func pay() {
-            let used = Self.processorTime - start
+            let used = Clocks.threadCPUNanoseconds() - start
             self.usedNanoseconds += used
             self.budget.charge(used, to: source)
         }
@@ -175,7 +172,7 @@ package final class HandshakeGate: ChannelDuplexHandler, RemovableChannelHandler
         self.smallAllowance -= count
         self.budget.unpaidCount += 1
         // TLS verifies a key in a task of its own, which runs between these two.
-        loop.execute { start = Self.processorTime }
+        loop.execute { start = Clocks.threadCPUNanoseconds() }
         if exchange(&self.isStartPending, with: false) { self.context?.fireChannelActive() }
         self.deliver(upTo: count)
         pay()
@@ -193,12 +190,5 @@ package final class HandshakeGate: ChannelDuplexHandler, RemovableChannelHandler
         else { return }
         context.fireChannelRead(Self.wrapInboundOut(bytes))
         context.fireChannelReadComplete()
-    }
-
-    /// The processor time of this thread, in nanoseconds.
-    private static var processorTime: Int64 {
-        var time = timespec()
-        clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
-        return Int64(time.tv_sec) * 1_000_000_000 + Int64(time.tv_nsec)
     }
 }

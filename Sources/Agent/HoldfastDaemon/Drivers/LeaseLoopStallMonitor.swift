@@ -47,9 +47,12 @@ package struct LeaseLoopStallMonitor {
     ///
     /// - Parameters:
     ///   - step: The step that has just ended.
+    ///   - isFlooded: Whether strangers are flooding the loop. It is evaluated only if the step was slow.
     ///   - name: Returns the name of the step's event. It is called only if the step was slow.
     /// - Returns: The delay to report, if it exceeded the threshold.
-    mutating func record(_ step: Step, _ name: () -> String) -> Delay? {
+    mutating func record(
+        _ step: Step, isFlooded: @autoclosure () -> Bool = false, _ name: () -> String
+    ) -> Delay? {
         // This runs for every step, so it computes with integers instead of `Duration`.
         let used = step.cpuNanoseconds - self.lastCPUNanoseconds
         self.lastCPUNanoseconds = step.cpuNanoseconds
@@ -59,7 +62,7 @@ package struct LeaseLoopStallMonitor {
             self.longestNanoseconds = max(worked, waited)
             self.statistics.longest = .nanoseconds(self.longestNanoseconds)
         }
-        let cause: String
+        var cause: String
         if worked > self.thresholdNanoseconds {
             cause = used * 2 < worked ? Self.starvationCause : "busy with \(name())"
         } else if waited > self.thresholdNanoseconds, let due = step.dueNanoseconds,
@@ -70,6 +73,7 @@ package struct LeaseLoopStallMonitor {
         } else {
             return nil
         }
+        if isFlooded() { cause = "a flood of connections" }
         self.reportedThroughNanoseconds = step.endNanoseconds
         let delay = Delay(at: step.wall, duration: .nanoseconds(max(worked, waited)), cause: cause)
         self.statistics.last = delay

@@ -2,6 +2,7 @@ import HoldfastAddresses
 package import HoldfastCore
 import HoldfastEngine
 package import HoldfastGuardCore
+import HoldfastHandshake
 package import HoldfastLinux
 package import HoldfastNode
 import HoldfastPaxos
@@ -234,8 +235,10 @@ package final class NodeDriver {
             dueNanoseconds: self.wakeUp.dueNanoseconds,
             startNanoseconds: now.clocks.monotonicNanoseconds, endNanoseconds: ended,
             cpuNanoseconds: self.processorTime.used, wall: now.wall)
-        guard let delay = self.lagMonitor.record(step, { LeaseLoopStallMonitor.name(of: event) })
-        else { return }
+        let delay = self.lagMonitor.record(step, isFlooded: HandshakeBudget.isFlooded) {
+            LeaseLoopStallMonitor.name(of: event)
+        }
+        guard let delay else { return }
         self.logger.warning(
             "lease renewal was delayed",
             metadata: ["seconds": "\(delay.duration.inSeconds)", "cause": "\(delay.cause)"])

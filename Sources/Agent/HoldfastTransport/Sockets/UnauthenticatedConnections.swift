@@ -1,4 +1,5 @@
 internal import HoldfastCore
+import HoldfastHandshake
 internal import NIOCore
 
 /// A bounded set of connections that have not authenticated yet.
@@ -26,7 +27,8 @@ struct UnauthenticatedConnections {
         }
         let maxCount = counts.values.max()
         return self.entries.firstIndex { counts[$0.source] == maxCount }.map {
-            self.entries.remove(at: $0).channel
+            HandshakeBudget.recordEviction(of: self.entries[$0].channel)
+            return self.entries.remove(at: $0).channel
         }
     }
 

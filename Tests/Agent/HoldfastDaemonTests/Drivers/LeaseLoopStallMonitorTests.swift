@@ -40,6 +40,11 @@ struct LeaseLoopStallMonitorTests {
             Self.step(due: 300, 500, 501, processor: 250), Self.step(510, 700, processor: 260),
         ])
         #expect(causes == [nil, starved, "busy with connections", starved])
+        var monitor = LeaseLoopStallMonitor(threshold: .milliseconds(100))
+        let delay = monitor.record(Self.step(due: 10, 200, 201, processor: 2), isFlooded: true) {
+            ""
+        }
+        #expect(delay?.cause == "a flood of connections")
     }
 
     @Test("The longest lag is recorded even if it is too short to report")

@@ -35,6 +35,7 @@ extension EndToEndTests {
                 TimingReport.record("agent killed → all voters respond, during a flood", slowest)
                 let counts = flood.join()
                 print("figure: unauthenticated connections: \(counts.reduce(0, +))")
+                try cluster.retryUntilSuccess("holdfast status --json | grep 'flood.*127.0.0.66'")
                 let after = try cluster.waitUntilRunning("web")
                 #expect(after.pid == run.pid && after.token == run.token)
                 log.readNewLines()
