@@ -464,6 +464,7 @@ package struct Node: Sendable {
         }
         if isNewer, hasSwitched {
             self.startStateTransferIfNeeded()
+            self.pollVoter()
         } else if isNewer {
             if wasInCluster { self.didSeal() } else { self.didJoinCluster() }
         }

@@ -173,6 +173,8 @@ extension Node {
         else {
             return
         }
+        // D6: the rows would accumulate in memory until the disk responds.
+        guard !self.membership.hasSwitchedEarly else { return self.reconfiguration.endTransfer() }
         guard !self.isRecovering else { return self.activateAfterLeaseWait() }
         self.startTransfer(of: configuration.version - 1)
         self.reconfiguration.startFinalPass(for: configuration)

@@ -167,7 +167,10 @@ extension Node {
 
     /// Sends the replica's current poll to the voter, and schedules a retry.
     mutating func pollVoter() {
-        guard let replica = self.replica, replica.pendingWrite == nil, self.rollbackDetector.mayVote
+        guard let replica = self.replica, replica.pendingWrite == nil,
+            self.rollbackDetector.mayVote,
+            // D6: this host stores no update now, so the voter must choose another replica.
+            !self.membership.hasSwitchedEarly
         else { return }
         self.outbox.send(.replica(.poll(replica.poll)), to: replica.voter)
         self.outbox.setTimer(

@@ -324,6 +324,22 @@ struct ExternalStoreTests {
         #expect(cluster.value(of: "x", at: a) == "1" && cluster.liveRun(of: pinned, on: a) == run)
     }
 
+    @Test("A replica whose disk hangs as the version changes is replaced (D6, R10)")
+    func hungReplica() throws {
+        var cluster = try self.cluster(standbys: 0)
+        let replica = try #require(cluster.hosts[a]?.node?.replicaHost)
+        var spec = JobSpec(command: ["/bin/job"])
+        spec.placement.require = [Label(name: "host", value: replica.text)]
+        _ = cluster.perform(.change(key("pinned"), .declare(spec)), at: a)
+        cluster.run(for: .seconds(2))
+        cluster.crashAgent(a)
+        cluster.hangingDisks = [replica]
+        cluster.deliver(.diskStalled(true), to: replica, after: .zero)
+        cluster.start(a)
+        cluster.run(for: .seconds(20))
+        #expect(cluster.hosts[a]?.node?.replicaHost == (replica == b ? c : b))
+    }
+
     @Test("A voter that reaches only the store gives way before other hosts lose their leases (V9)")
     func isolatedVoter() throws {
         var cluster = try self.cluster()
