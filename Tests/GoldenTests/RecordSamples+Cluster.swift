@@ -74,7 +74,8 @@ extension RecordSamples {
             voter: .init(host: self.host, acceptor: self.identifier),
             nonce: 4, state: .serving, leaseDuration: .seconds(5),
             longestLeaseDuration: .seconds(6), proposedLeaseDuration: .seconds(8), commitNumber: 12,
-            lastChange: 11, takeoverVersion: 2, takeoverCommit: 7, ceiling: 99,
+            lastChange: 11, takeoverVersion: 2, takeoverCommit: 7,
+            unconfirmedTakeover: .init(version: 1, commit: 5), ceiling: 99,
             standbys: [self.nonce], checksum: 13, storedChange: 10,
             takeovers: [.init(version: 2, ceiling: 14)])
         return StoreHead.State.allCases.map {

@@ -25,15 +25,29 @@ package enum Engine: UInt8, Hashable, Sendable, CaseIterable, CustomStringConver
 ///
 /// Each host keeps the latest one that it knows of. A store that lacks it has lost commits (V7).
 package struct StoreWatermark: Hashable, Sendable {
+    /// The version of a takeover, and the first commit number that it could have used for a change.
+    package struct Takeover: Hashable, Sendable {
+        package var version: UInt64
+        package var commit: UInt64
+
+        package init(version: UInt64, commit: UInt64) {
+            (self.version, self.commit) = (version, commit)
+        }
+    }
+
     package var cluster: ClusterID
     package var commitNumber: UInt64
     /// The version and the commit number of the latest takeover up to that commit.
     package var takeoverVersion: UInt64
     package var takeoverCommit: UInt64
+    /// The first of the earlier takeovers that some member had not confirmed at the latest one.
+    package var unconfirmedTakeover: Takeover?
 
     package init(
-        cluster: ClusterID, commitNumber: UInt64, takeoverVersion: UInt64, takeoverCommit: UInt64
+        cluster: ClusterID, commitNumber: UInt64, takeoverVersion: UInt64, takeoverCommit: UInt64,
+        unconfirmedTakeover: Takeover? = nil
     ) {
+        self.unconfirmedTakeover = unconfirmedTakeover
         (self.cluster, self.commitNumber) = (cluster, commitNumber)
         (self.takeoverVersion, self.takeoverCommit) = (takeoverVersion, takeoverCommit)
     }
@@ -45,6 +59,9 @@ package struct StoreWatermark: Hashable, Sendable {
 
     /// Returns whether the history up to this commit can contain `other`, a commit of the same cluster.
     package func includes(_ other: Self) -> Bool {
+        if let first = self.unconfirmedTakeover, first.version > other.takeoverVersion {
+            return first.commit > other.commitNumber
+        }
         guard self.takeoverVersion == other.takeoverVersion else {
             return self.takeoverVersion > other.takeoverVersion
                 && self.takeoverCommit > other.commitNumber

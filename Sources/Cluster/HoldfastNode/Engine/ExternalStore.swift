@@ -424,7 +424,12 @@ struct ExternalStore: Sendable {
         if context.configuration.version == owned.version {
             next.head.leaseDuration = context.configuration.leaseDuration
             next.head.longestLeaseDuration = context.configuration.longestLeaseDuration
-            next.head.proposedLeaseDuration = context.proposedLeaseDuration
+            // A proposal that has timed out may still be chosen.
+            let earlier =
+                owned.head.version == owned.version ? owned.head.proposedLeaseDuration : nil
+            next.head.proposedLeaseDuration = [earlier, context.proposedLeaseDuration].compactMap(
+                \.self
+            ).max()
         }
         // mutant v10UploadIsMarked: false
         if owned.stage == .creating || self.queue.isUploading {

@@ -45,7 +45,7 @@ package struct StoreHead: Hashable, Sendable {
     /// The lease duration of the configuration, and its bound on all outstanding leases (M19).
     package var leaseDuration: Duration
     package var longestLeaseDuration: Duration
-    /// The lease duration that the voter is proposing, which it may use before the next commit (M19).
+    /// The longest lease duration that the voter has proposed under this version, which it may use before the next commit (M19).
     package var proposedLeaseDuration: Duration?
     /// A counter that increases with each commit of this cluster.
     package var commitNumber: UInt64 = 1
@@ -54,6 +54,8 @@ package struct StoreHead: Hashable, Sendable {
     /// The version and the commit number of the latest takeover.
     package var takeoverVersion: UInt64 = 0
     package var takeoverCommit: UInt64 = 0
+    /// See `StoreWatermark.unconfirmedTakeover`.
+    package var unconfirmedTakeover: StoreWatermark.Takeover?
     /// An upper bound on all ballot counters that a reply has reflected (P5).
     package var ceiling: UInt64 = 0
     /// The data directories that may take over from the voter, in sorted order (V12).
@@ -73,7 +75,8 @@ package struct StoreHead: Hashable, Sendable {
     var watermark: StoreWatermark {
         StoreWatermark(
             cluster: self.cluster, commitNumber: self.lastChange,
-            takeoverVersion: self.takeoverVersion, takeoverCommit: self.takeoverCommit)
+            takeoverVersion: self.takeoverVersion, takeoverCommit: self.takeoverCommit,
+            unconfirmedTakeover: self.unconfirmedTakeover)
     }
 
     /// A bound on all leases that the voter may grant under this head (M19).
@@ -84,6 +87,11 @@ package struct StoreHead: Hashable, Sendable {
     /// Records the takeover with a version, unless that has been done.
     mutating func recordTakeover(_ version: UInt64) {
         guard version > self.takeoverVersion else { return }
+        self.unconfirmedTakeover =
+            self.takeovers.isEmpty
+            ? nil
+            : self.unconfirmedTakeover
+                ?? .init(version: self.takeoverVersion, commit: self.takeoverCommit)
         self.takeovers =
             self.takeovers.suffix(Takeover.limit - 1) + [
                 Takeover(version: version, ceiling: self.ceiling)
@@ -126,6 +134,7 @@ extension StoreHead {
         out.write(self.lastChange)
         out.write(self.takeoverVersion)
         out.write(self.takeoverCommit)
+        out.write(self.unconfirmedTakeover)
         out.write(self.ceiling)
         out.write(list: self.standbys) { $0.write($1) }
         out.write(self.checksum) { $0.write($1) }
@@ -154,7 +163,7 @@ extension StoreHead {
             longestLeaseDuration: try input.leaseDuration(),
             commitNumber: try input.counter(), lastChange: try input.counter(),
             takeoverVersion: try input.counter(), takeoverCommit: try input.counter(),
-            ceiling: try input.counter(),
+            unconfirmedTakeover: try input.takeover(), ceiling: try input.counter(),
             standbys: try input.list(limit: Limits.listedHostCount) { (r) throws(WireFormatError) in
                 try r.identifier()
             })
@@ -167,6 +176,23 @@ extension StoreHead {
             Takeover(version: try r.counter(), ceiling: try r.counter())
         }
         self.unknownFields = try input.finishWithUnknownFields()
+    }
+}
+
+extension ByteWriter {
+    mutating func write(_ takeover: StoreWatermark.Takeover?) {
+        self.write(takeover) {
+            $0.write($1.version)
+            $0.write($1.commit)
+        }
+    }
+}
+
+extension ByteReader {
+    mutating func takeover() throws(WireFormatError) -> StoreWatermark.Takeover? {
+        try self.optional { (r) throws(WireFormatError) in
+            StoreWatermark.Takeover(version: try r.counter(), commit: try r.counter())
+        }
     }
 }
 

@@ -7,7 +7,7 @@ import HoldfastSessions
 ///
 /// Each frame contains exactly one envelope. Each message has a length, so that it can have trailing fields too.
 extension Envelope {
-    private static let format: UInt8 = 11
+    private static let format: UInt8 = 12
 
     package var bytes: [UInt8] {
         var out = ByteWriter(reserving: 128 + 256 * self.messages.count)
@@ -24,6 +24,7 @@ extension Envelope {
             out.write(report.watermark.commitNumber)
             out.write(report.watermark.takeoverVersion)
             out.write(report.watermark.takeoverCommit)
+            out.write(report.watermark.unconfirmedTakeover)
             out.write(UInt64(report.commitTime.wholeNanoseconds))
             out.write(report.isStandby)
             out.write(report.missingStandby) { $0.write($1.text) }
@@ -58,7 +59,8 @@ extension Envelope {
             var report = StoreReport(
                 watermark: StoreWatermark(
                     cluster: try r.identifier(), commitNumber: try r.counter(),
-                    takeoverVersion: try r.counter(), takeoverCommit: try r.counter()),
+                    takeoverVersion: try r.counter(), takeoverCommit: try r.counter(),
+                    unconfirmedTakeover: try r.takeover()),
                 commitTime: .nanoseconds(try r.counter()))
             report.isStandby = try r.bool()
             report.missingStandby = try r.optional { (r) throws(WireFormatError) in try r.hostName()

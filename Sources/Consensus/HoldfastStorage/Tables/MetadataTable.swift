@@ -120,20 +120,23 @@ struct MetadataTable {
 
 extension StoreWatermark {
     var bytes: [UInt8] {
-        self.cluster.bytes
-            + [self.commitNumber, self.takeoverVersion, self.takeoverCommit].flatMap(
-                \.bigEndianBytes)
+        let earlier = self.unconfirmedTakeover.map { [$0.version, $0.commit] } ?? []
+        let numbers = [self.commitNumber, self.takeoverVersion, self.takeoverCommit] + earlier
+        return self.cluster.bytes + numbers.flatMap(\.bigEndianBytes)
     }
 
     fileprivate init?(bytes: [UInt8]) {
-        guard bytes.count == 40, let cluster = Identifier128(bytes: Array(bytes[..<16])),
-            let commitNumber = UInt64(bigEndianBytes: bytes[16..<24]),
-            let takeoverVersion = UInt64(bigEndianBytes: bytes[24..<32]),
-            let takeoverCommit = UInt64(bigEndianBytes: bytes[32...])
+        guard [40, 56].contains(bytes.count),
+            let cluster = Identifier128(bytes: Array(bytes[..<16]))
         else { return nil }
+        let numbers = stride(from: 16, to: bytes.count, by: 8).compactMap {
+            UInt64(bigEndianBytes: bytes[$0..<$0 + 8])
+        }
         self.init(
-            cluster: cluster, commitNumber: commitNumber, takeoverVersion: takeoverVersion,
-            takeoverCommit: takeoverCommit)
+            cluster: cluster, commitNumber: numbers[0], takeoverVersion: numbers[1],
+            takeoverCommit: numbers[2],
+            unconfirmedTakeover: numbers.count > 3
+                ? .init(version: numbers[3], commit: numbers[4]) : nil)
     }
 }
 

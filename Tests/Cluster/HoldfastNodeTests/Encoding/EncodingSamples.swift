@@ -345,7 +345,8 @@ enum EncodingSamples {
             commitNumber: UInt64(index) << 40, receiverWatermark: 1 << 62,
             receiver: index % 2 == 0 ? nonce : nil, messages: [message])
         let watermark = StoreWatermark(
-            cluster: nonce, commitNumber: 9, takeoverVersion: 3, takeoverCommit: 7)
+            cluster: nonce, commitNumber: 9, takeoverVersion: 3, takeoverCommit: 7,
+            unconfirmedTakeover: .init(version: 1, commit: 5))
         if case .storeInquiryResponse = message {
             envelope.store = StoreReport(watermark: watermark, commitTime: .milliseconds(4))
             envelope.store?.isStandby = true

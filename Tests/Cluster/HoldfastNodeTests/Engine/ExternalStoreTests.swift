@@ -657,8 +657,10 @@ struct ExternalStoreTests {
         #expect(try self.head(cluster).takeoverVersion > 0 && self.head(cluster).takeovers.isEmpty)
     }
 
-    @Test("A fork is found even after the new voter has made more commits than were lost (V7)")
-    func shortFork() throws {
+    @Test(
+        "A fork is found even after more commits than were lost, and further takeovers (V7)",
+        arguments: [1, 3])
+    func shortFork(takeovers: Int) throws {
         var cluster = try self.cluster(standbys: 1)
         for host in [b, c] { cluster.crashAgent(host) }
         let snapshot = cluster.store
@@ -666,11 +668,20 @@ struct ExternalStoreTests {
         cluster.run(for: .seconds(2))
         cluster.crashAgent(a)
         cluster.store = snapshot
-        cluster.start(b)
-        cluster.run(for: .seconds(30))
-        cluster.start(a)
-        cluster.run(for: .seconds(15))
+        for _ in 1...takeovers {
+            cluster.crashAgent(b)
+            cluster.start(b)
+            cluster.run(for: .seconds(15))
+            cluster.set("forked", to: "1", at: b)
+        }
+        for host in [c, a] {
+            cluster.start(host)
+            cluster.run(for: .seconds(15))
+        }
         #expect(try self.head(cluster).state == .diverged)
+        try cluster.changeMembership(.recover(lost: []), at: b)
+        cluster.run(for: .seconds(15))
+        #expect(["x", "forked"].map { cluster.value(of: $0, at: c) } == ["lost", "1"])
     }
 
     enum Witness: CaseIterable { case restartedVoter, lateVoter, worker, restartedWorker }
