@@ -58,7 +58,9 @@ package final class HandshakeBudget {
 
     /// Whether the current thread's loop has been flooded in the last seconds.
     package static var isFlooded: Bool {
-        Self.budgets.currentValue?.value.contains { .now() < $0.nextReport + Self.halfLife } == true
+        Self.budgets.currentValue?.value.contains {
+            $0.nextReport != .distantPast && .now() < $0.nextReport + Self.halfLife
+        } == true
     }
 
     /// Counts a connection that made room for a newer one, so that a flood without any handshake is reported too.

@@ -73,7 +73,9 @@ package struct LeaseLoopStallMonitor {
         } else {
             return nil
         }
-        if isFlooded() { cause = "a flood of connections" }
+        if cause == Self.starvationCause || worked <= self.thresholdNanoseconds, isFlooded() {
+            cause = "a flood of connections"
+        }
         self.reportedThroughNanoseconds = step.endNanoseconds
         let delay = Delay(at: step.wall, duration: .nanoseconds(max(worked, waited)), cause: cause)
         self.statistics.last = delay
