@@ -112,14 +112,15 @@ import Testing
         scenario.expectConvergence()
     }
 
-    @Test("The job stops while all disks stall for a minute, and runs again afterward")
+    @Test("The job continues while all disks stall for a minute, because it cannot move (D6)")
     func allDisksStall() throws {
         var scenario = Scenario()
         _ = try scenario.startJob()
+        let run = try #require(scenario.simulation.run(executing: scenario.key))
         for host in 0..<3 { scenario.simulation.stallDisk(host, for: .seconds(60)) }
         scenario.simulation.run(for: .seconds(18))
         for _ in 0..<4 {
-            #expect(scenario.simulation.hosts(executing: scenario.key).isEmpty)
+            #expect(scenario.simulation.run(executing: scenario.key) == run)
             scenario.simulation.run(for: .seconds(10))
         }
         scenario.simulation.run(for: .seconds(2))
