@@ -527,14 +527,14 @@ if Context.environment["HOLDFAST_GATE"] != nil {
         .executableTarget(
             name: "holdfast-fuzz",
             dependencies: [
-                "HoldfastCore", "HoldfastControllers", "HoldfastAddresses", "HoldfastGuardCore",
-                "HoldfastJSON",
-                "HoldfastNode", "HoldfastRunCore",
-                "HoldfastPaxos", "HoldfastRecords", "HoldfastSequences", "HoldfastSessions",
-                "HoldfastSpec", "HoldfastCalendar", "HoldfastTrust", "HoldfastAPI",
-                "HoldfastServer", "HoldfastImport", nioCore, nioEmbedded,
+                "HoldfastAddresses", "HoldfastAPI", "HoldfastAPISupport", "HoldfastCalendar",
+                "HoldfastControllers", "HoldfastCore", "HoldfastDaemon", "HoldfastEngine",
+                "HoldfastGuardCore", "HoldfastImport", "HoldfastJSON", "HoldfastNode",
+                "HoldfastPaxos", "HoldfastRecords", "HoldfastRunCore", "HoldfastSequences",
+                "HoldfastServer", "HoldfastSessions", "HoldfastSpec", "HoldfastTransport",
+                "HoldfastTrust", nioCore,
             ],
-            path: "Tests/ReleaseGate/Fuzz", exclude: ["Found", "Borrowed/README.md"],
+            path: "Tests/ReleaseGate/Fuzz", exclude: ["Found"],
             swiftSettings: settings,
             linkerSettings: [.unsafeFlags(["-sanitize=fuzzer", "-use-ld=lld"])]),
         tool(

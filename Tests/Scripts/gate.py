@@ -102,7 +102,8 @@ def script_phases():
                    [*SIMULATOR, "Tests/ReleaseGate/Slow", "Tests/Golden/models"], ("simulator", "slow tests"))],
         "simulation": [
             script("compute", "Tests/Scripts/check-seeds .build/release/holdfast-simulate", SIMULATOR, ("simulator",))],
-        "fuzz": [script("compute", "Tests/Scripts/run-fuzzer 15", ["Tests/ReleaseGate/Fuzz", "examples", "units"], ())],
+        "fuzz": [script("compute", "Tests/Scripts/run-fuzzer 15",
+                        ["Tests/ReleaseGate/Fuzz", "Tests/Golden", "Tests/Support/API", "examples", "units"], ())],
         "sanitizer": [script("pool", "Tests/Scripts/check-sanitizer",
                              [*EVERYDAY_TESTS, "Tests/ReleaseGate/Guard"], ("tests",))],
         "confined": [script("pool", "Tests/Scripts/check-confined", [*EVERYDAY_TESTS, "Tests/Scripts/run-confined"],

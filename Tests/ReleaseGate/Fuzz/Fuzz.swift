@@ -1,7 +1,9 @@
-import Glibc
+import Foundation
 
-private let readers =
-    getenv("HOLDFAST_FUZZ").flatMap { FuzzTarget.groups[String(cString: $0)] } ?? []
+private let group = ProcessInfo.processInfo.environment["HOLDFAST_FUZZ"] ?? ""
+private let readers = FuzzTarget.groups[group] ?? []
+/// The indices of the decoders that have accepted an input.
+nonisolated(unsafe) private var accepting: Set<Int> = []
 
 /// Runs one fuzz input.
 ///
@@ -11,12 +13,15 @@ private let readers =
 @_cdecl("LLVMFuzzerTestOneInput")
 public func testOneInput(_ data: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     guard let data, count > 0 else { return 0 }
-    let reader = readers[Int(data[0]) % readers.count]
+    let index = Int(data[0]) % readers.count
     let bytes = Array(UnsafeBufferPointer(start: data + 1, count: count - 1))
-    guard let written = try? reader.roundTrip(bytes) else { return 0 }
+    guard case .success(let result) = Result(catching: { try readers[index].roundTrip(bytes) })
+    else { return 0 }
+    accepting.insert(index)
+    guard let written = result else { return 0 }
     precondition(
-        (try? reader.roundTrip(written)) == written,
-        "what was read as \(reader.name) is not read again as written: \(bytes)")
+        (try? readers[index].roundTrip(written)) == written,
+        "what was read as \(readers[index].name) is not read again as written: \(bytes)")
     return 0
 }
 
@@ -30,9 +35,26 @@ private func runFuzzer(
 
 @main
 enum Fuzz {
-    static func main() {
+    static func main() throws {
+        if let corpus = ProcessInfo.processInfo.environment["HOLDFAST_FUZZ_CORPUS"] {
+            for (index, reader) in readers.enumerated() {
+                for (number, seed) in try reader.seeds().enumerated() {
+                    try Data([UInt8(index)] + seed)
+                        .write(to: URL(filePath: "\(corpus)/seed-\(index)-\(number)"))
+                }
+            }
+            atexit { Fuzz.reportCoverage() }
+        }
         var count = CommandLine.argc
         var arguments = CommandLine.unsafeArgv
         exit(runFuzzer(&count, &arguments) { testOneInput($0, $1) })
+    }
+
+    private static func reportCoverage() {
+        for index in readers.indices where !accepting.contains(index) {
+            print("never accepted: \(readers[index].name)")
+        }
+        let endpoints = HandlerFuzzer.shared.withLock { $0.finish() }.map { ", " + $0 } ?? ""
+        print("reached: \(accepting.count) of \(readers.count) decoders" + endpoints)
     }
 }

@@ -1,7 +1,9 @@
-import HoldfastAPI
+import Foundation
+import HoldfastAPISupport
 import HoldfastAddresses
 import HoldfastCalendar
 import HoldfastControllers
+import HoldfastEngine
 import HoldfastGuardCore
 import HoldfastImport
 import HoldfastJSON
@@ -15,22 +17,56 @@ import NIOCore
 
 @testable import HoldfastAPI
 @testable import HoldfastCore
+@testable import HoldfastDaemon
 @testable import HoldfastNode
 @testable import HoldfastSequences
 @testable import HoldfastServer
+@testable import HoldfastTransport
 
 /// A decoder of untrusted input.
 ///
 /// The decoder must reject the input or decode it, and must be able to decode its own output.
-///
-/// The files in `Borrowed` are symbolic links, because importing their modules would add the whole
-/// TLS stack to this build.
 struct FuzzTarget: Sendable {
     let name: String
     /// Decodes the input and encodes the result again.
     ///
     /// - Returns: The encoded result, or `nil` if the value has no canonical encoding.
     let roundTrip: @Sendable ([UInt8]) throws -> [UInt8]?
+    /// Returns valid inputs, in addition to those of `Tests/Scripts/run-fuzzer`.
+    var seeds: @Sendable () throws -> [[UInt8]] = { [] }
+
+    init(name: String, _ roundTrip: @escaping @Sendable ([UInt8]) throws -> [UInt8]?) {
+        (self.name, self.roundTrip) = (name, roundTrip)
+    }
+
+    /// Returns this target with the samples of golden files as its seeds, which `convert` turns into inputs.
+    func seeded(
+        by files: String..., convert: @escaping @Sendable ([[UInt8]]) -> [[UInt8]] = { $0 }
+    ) -> FuzzTarget {
+        var target = self
+        target.seeds = {
+            let lines = try files.flatMap {
+                try String(contentsOfFile: "Tests/Golden/formats/\($0).txt", encoding: .utf8)
+                    .split(separator: "\n").dropFirst()
+            }
+            let samples = lines.map { Self.bytes(of: $0.split(separator: " ").last ?? "") }
+            let seeds = convert(samples).filter { seed in
+                (try? Result { try self.roundTrip(seed) }.map { _ in true }.get()) == true
+            }
+            if seeds.isEmpty { fatalError("no sample of \(files) is valid as \(self.name)") }
+            return seeds
+        }
+        return target
+    }
+
+    /// Decodes a hexadecimal sample, and returns any other as text.
+    private static func bytes(of sample: Substring) -> [UInt8] {
+        let digits = sample.compactMap(\.hexDigitValue)
+        guard digits.count == sample.count else { return Array(sample.utf8) }
+        return stride(from: 1, to: digits.count, by: 2).map {
+            UInt8(digits[$0 - 1] * 16 + digits[$0])
+        }
+    }
 
     /// Returns a target that decodes its input without encoding the result again.
     static func decodeOnly(
@@ -55,10 +91,11 @@ struct FuzzTarget: Sendable {
 
     // The targets append valid checksums, because a fuzzer would never guess them.
     private static let unauthenticatedPeers: [FuzzTarget] = [
-        .decodeOnly("greeting") { try PeerHello(reading: ChecksumTrailer.append(to: $0)) },
+        .decodeOnly("greeting") { try PeerHello(reading: ChecksumTrailer.append(to: $0)) }
+            .seeded(by: "handshake") { $0.map { $0.dropLast(4) } },
         .decodeOnly("answer to a greeting") {
             PeerHelloReply(reading: ChecksumTrailer.append(to: $0))
-        },
+        }.seeded(by: "handshake") { $0.map { $0.dropLast(4) } },
         .decodeOnly("frames") { bytes in
             var splitter = FrameDecoder()
             var stream = ByteBuffer(bytes: bytes)
@@ -66,39 +103,67 @@ struct FuzzTarget: Sendable {
             splitter.append(stream)
             _ = try splitter.nextInitialFrame(limit: PeerHello.byteLimit)
             while try splitter.next(limit: Limits.peerFrameBytes) != nil {}
-        },
-        FuzzTarget(name: "sealed message") { try AuthenticatedJoinMessage(bytes: $0).bytes },
-        FuzzTarget(name: "question of a stranger") { try PeerJoinRequest(bytes: $0).bytes },
-        FuzzTarget(name: "answer to a stranger") { try PeerJoinResponse(bytes: $0).bytes },
-        .decodeOnly("invitation") { try Invitation(Self.text($0)) },
+        }.seeded(by: "handshake"),
+        FuzzTarget(name: "sealed message") { try AuthenticatedJoinMessage(bytes: $0).bytes }
+            .seeded(by: "join-proof"),
+        FuzzTarget(name: "question of a stranger") { try PeerJoinRequest(bytes: $0).bytes }
+            .seeded(by: "join-request"),
+        FuzzTarget(name: "answer to a stranger") { try PeerJoinResponse(bytes: $0).bytes }
+            .seeded(by: "join-response"),
+        .decodeOnly("invitation") { try Invitation(Self.text($0)) }
+            .seeded(by: "invitation-text"),
         .decodeOnly("address") { try PeerAddress(Self.text($0)) },
         .decodeOnly("name in a certificate") { CertificateCommonName.of($0) },
     ]
 
     private static let hosts: [FuzzTarget] = [
-        FuzzTarget(name: "message of a host") { try Envelope(bytes: $0).bytes },
-        FuzzTarget(name: "message about numbers") { try IDSequencePeerMessage(bytes: $0).bytes },
-        FuzzTarget(name: "relay message") { try OpaquePeerMessage(bytes: $0).bytes },
+        FuzzTarget(name: "message of a host") { try Envelope(bytes: $0).bytes }
+            .seeded(by: "envelope", "peer-messages") { samples in
+                // Each message replaces that of the first envelope, which has a length and one byte.
+                samples
+                    + samples.map { content in
+                        var out = ByteWriter()
+                        out.write(raw: Array(samples[0][..<44]))
+                        out.writeDelimited { $0.write(raw: content) }
+                        return out.bytes + samples[0][49...]
+                    }
+            },
+        FuzzTarget(name: "message about numbers") { try IDSequencePeerMessage(bytes: $0).bytes }
+            .seeded(by: "sequence-messages"),
+        FuzzTarget(name: "relay message") { try OpaquePeerMessage(bytes: $0).bytes }
+            .seeded(by: "relay-messages"),
         .decodeOnly("streams") { bytes in
             var reader = ProxyStreamFrameDecoder()
             for piece in bytes.split(separator: 0xFE) {
                 reader.append(ByteBuffer(bytes: piece))
                 while try reader.next() != nil {}
             }
-        },
+        }.seeded(by: "proxy-frames"),
     ]
 
     private static let records: [FuzzTarget] = [
-        FuzzTarget(name: "record of a key") { try KeyRecord(bytes: $0).bytes },
-        FuzzTarget(name: "record of a session") { try SessionRecord(bytes: $0).bytes },
-        FuzzTarget(name: "record of an entry") { try EntryRecord(bytes: $0).bytes },
-        FuzzTarget(name: "record of a host") { try HostRecord(bytes: $0).bytes },
-        FuzzTarget(name: "record of an invitation") { try InvitationRecord(bytes: $0).bytes },
-        FuzzTarget(name: "past runs") { try RunHistoryRecord(bytes: $0).bytes },
-        FuzzTarget(name: "task") { try QueuedTask(bytes: $0).bytes },
-        FuzzTarget(name: "members") { Member.bytes(of: try Member.list(bytes: $0)) },
-        FuzzTarget(name: "configuration") { try ClusterConfiguration(bytes: $0).bytes },
-        .decodeOnly("backup", Self.backup),
+        FuzzTarget(name: "record of a key") { try KeyRecord(bytes: $0).bytes }
+            .seeded(by: "key", "job", "schedule"),
+        FuzzTarget(name: "record of a session") { try SessionRecord(bytes: $0).bytes }
+            .seeded(by: "session"),
+        FuzzTarget(name: "record of an entry") { try EntryRecord(bytes: $0).bytes }
+            .seeded(by: "entry"),
+        FuzzTarget(name: "record of a host") { try HostRecord(bytes: $0).bytes }
+            .seeded(by: "host"),
+        FuzzTarget(name: "record of an invitation") { try InvitationRecord(bytes: $0).bytes }
+            .seeded(by: "invitation"),
+        FuzzTarget(name: "past runs") { try RunHistoryRecord(bytes: $0).bytes }
+            .seeded(by: "past-runs"),
+        FuzzTarget(name: "task") { try QueuedTask(bytes: $0).bytes }
+            .seeded(by: "task"),
+        FuzzTarget(name: "members") { Member.bytes(of: try Member.list(bytes: $0)) }
+            .seeded(by: "members"),
+        FuzzTarget(name: "configuration") { try ClusterConfiguration(bytes: $0).bytes }
+            .seeded(by: "configuration"),
+        .decodeOnly("backup", Self.backup).seeded(by: "backup") { sections in
+            let bodies = [Array(sections[0].dropFirst(BackupFile.magic.count + 8))] + sections[1...]
+            return [bodies.flatMap { $0.prefix(2) + $0.dropFirst(5).dropLast(4) }]
+        },
         .decodeOnly("rows of numbers") { bytes in
             try StoredIDSequenceState(
                 rows: bytes.split(separator: 0xFE).map { row in
@@ -106,8 +171,19 @@ struct FuzzTarget: Sendable {
                     return IDSequenceStoreWrite(
                         key: Array(key), value: Array(row.dropFirst(key.count + 1)))
                 })
+        }.seeded(by: "sequence-ledger") { parts in
+            let rows = stride(from: 1, to: parts.count, by: 2).map {
+                parts[$0 - 1] + [0xFD] + parts[$0]
+            }
+            return rows + [Array(rows.joined(separator: [0xFE]))]
         },
-        FuzzTarget(name: "permit log") { try PermitLog(bytes: $0).bytes },
+        FuzzTarget(name: "permit log") { try PermitLog(bytes: $0).bytes }
+            .seeded(by: "permit-log"),
+        FuzzTarget(name: "head of a store") { try StoreHead(bytes: $0).bytes }
+            .seeded(by: "store-head"),
+        FuzzTarget(name: "row of a store") {
+            try RegisterRow(StoreRow(key: Array(".keys/a".utf8), value: $0)).storeRow.value
+        }.seeded(by: "store-row"),
     ]
 
     /// Builds a backup file from `bytes` and decodes it.
@@ -150,12 +226,22 @@ struct FuzzTarget: Sendable {
     private static let connections: [FuzzTarget] = [
         .decodeOnly("script of HTTP connections") { script in
             do {
-                try ConnectionFuzzer.run(script)
+                // One step can send 600 requests, so longer scripts would take most of the time.
+                try ConnectionFuzzer.run(Array(script.prefix(160)))
             } catch {
-                preconditionFailure("\(error)")
+                fatalError("\(error)")
             }
-        }
+        },
+        Self.handlers,
     ]
+
+    private static var handlers: FuzzTarget {
+        var target = Self.decodeOnly("requests to the handlers") { input in
+            HandlerFuzzer.shared.withLock { $0.run(input) }
+        }
+        target.seeds = { HandlerFuzzer.seeds }
+        return target
+    }
 
     private static let files: [FuzzTarget] = [
         .decodeOnly("jobs file") { try JobsFile.parse(bytes: $0, file: "jobs.yaml") },
@@ -180,13 +266,19 @@ struct FuzzTarget: Sendable {
     }
 
     private static let guardFrames: [FuzzTarget] = [
-        FuzzTarget(name: "request") { try GuardFrame.encode(GuardFrame.decodeRequest($0)) },
+        FuzzTarget(name: "request") { try GuardFrame.encode(GuardFrame.decodeRequest($0)) }
+            .seeded(by: "guard-requests", "run-control"),
         .decodeOnly("reports") { bytes in
             var decoder = GuardReportDecoder()
             for frame in bytes.split(separator: 0xFE) { _ = try decoder.receive(Array(frame)) }
-        },
-        .decodeOnly("state of the guard before") { try GuardStateMachine(decoding: $0) },
-        FuzzTarget(name: "plan of a runner") { try RunnerPlan(bytes: $0).bytes },
+        }.seeded(by: "guard-reports", "run-control"),
+        // The state machine is the end of the saved state.
+        .decodeOnly("state of the guard before") { try GuardStateMachine(decoding: $0) }
+            .seeded(by: "saved-guard") {
+                $0.flatMap { state in state.indices.map { Array(state[$0...]) } }
+            },
+        FuzzTarget(name: "plan of a runner") { try RunnerPlan(bytes: $0).bytes }
+            .seeded(by: "runner-plan"),
         .decodeOnly("notification") { SdNotifyMessage($0) },
         .decodeOnly("environment file") { bytes in
             var environment = RunEnvironment([], defaultCount: 0)
@@ -198,5 +290,15 @@ struct FuzzTarget: Sendable {
             for piece in bytes.split(separator: 0xFE) { probe.receive(Array(piece)) }
             _ = probe.failure
         },
+        FuzzTarget(name: "request to a runner") { try RunnerRequest(bytes: $0).bytes }
+            .seeded(by: "runner-requests"),
+        FuzzTarget(name: "report of a runner") { try RunnerReport(bytes: $0).bytes }
+            .seeded(by: "run-control"),
+        .decodeOnly("launch policy") { try LaunchPolicy(decoding: $0) }.seeded(by: "launch-policy"),
+        .decodeOnly("frames of an attached client") { bytes in
+            var decoder = AttachFrameDecoder()
+            decoder.append(bytes)
+            while try decoder.next() != nil {}
+        }.seeded(by: "attach-frames"),
     ]
 }

@@ -312,7 +312,7 @@ private final class FuzzClient: ChannelOutboundHandler {
     /// The status codes of the final (non-100) responses received so far, in order.
     private(set) var statuses: [Int] = []
     private(set) var hasRequestedStream = false
-    /// A counter that increases whenever bytes move between the client and the server.
+    /// A counter that increases whenever bytes move between the client and the server, or the server asks for more.
     private(set) var progress = 0
 
     /// The valid status codes and the end offset in the input of each request queued before any
@@ -414,7 +414,9 @@ private final class FuzzClient: ChannelOutboundHandler {
 
     // MARK: - ChannelOutboundHandler
 
-    func read(context: ChannelHandlerContext) { self.isServerReading = true }
+    func read(context: ChannelHandlerContext) {
+        if !exchange(&self.isServerReading, with: true) { self.progress += 1 }
+    }
 
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
         var marker = 0

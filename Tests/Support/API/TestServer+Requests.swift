@@ -11,15 +11,18 @@ extension TestServer {
     ///   - request: The method and the target, such as `GET /v1/status`.
     ///   - body: The request body.
     ///   - path: The socket to connect to, if it is not `socket`.
+    ///   - limit: The time after which the client disconnects.
     /// - Returns: The status code, and the body up to the end of the connection.
-    /// - Throws: ``TestFailure`` if there is no response within a minute.
+    /// - Throws: ``TestFailure`` if there is no response in time.
     package func send(
-        _ request: String, body: [UInt8] = [], on path: String? = nil
+        _ request: String, body: [UInt8] = [], on path: String? = nil,
+        within limit: Duration = .seconds(60)
     ) throws -> (status: Int, body: [UInt8]) {
         let descriptor = Glibc.socket(
             AF_UNIX, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         defer { close(descriptor) }
-        var timeout = timeval(tv_sec: 60, tv_usec: 0)
+        let (end, microseconds) = (ContinuousClock.now + limit, Int(limit / .microseconds(1)))
+        var timeout = timeval(tv_sec: microseconds / 1_000_000, tv_usec: microseconds % 1_000_000)
         setsockopt(
             descriptor, SOL_SOCKET, SO_RCVTIMEO, &timeout, socklen_t(MemoryLayout<timeval>.size))
         var address = sockaddr_un()
@@ -38,8 +41,12 @@ extension TestServer {
             Array("\(request) HTTP/1.0\r\ncontent-length: \(body.count)\r\n\r\n".utf8) + body
         _ = Glibc.send(descriptor, bytes, bytes.count, CInt(MSG_NOSIGNAL))
         var (response, buffer) = ([UInt8](), [UInt8](repeating: 0, count: 65_536))
-        while case let count = recv(descriptor, &buffer, buffer.count, 0), count > 0 {
-            response += buffer.prefix(count)
+        // The fuzzer's timer interrupts system calls.
+        while case let count = recv(descriptor, &buffer, buffer.count, 0),
+            count > 0 || count < 0 && errno == EINTR
+        {
+            response += buffer.prefix(max(count, 0))
+            guard ContinuousClock.now < end else { break }
         }
         guard
             let headEnd = response.indices.first(where: {

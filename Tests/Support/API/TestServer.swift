@@ -101,6 +101,9 @@ package final class TestServer: Sendable {
         try? agent.cluster.shutDown()
     }
 
+    /// The reasons for which the agent would have exited.
+    package var haltReasons: [String] { self.agent.withLock { $0?.cluster.haltReasons } ?? [] }
+
     /// Stops the agent and removes its directory.
     package func stop() {
         self.stopAgent()

@@ -1,1 +1,0 @@
-../../../Support/API/ConnectionFuzzer.swift

@@ -1,1 +1,0 @@
-../../../../Sources/Agent/HoldfastTransport/Peers/FrameDecoder.swift

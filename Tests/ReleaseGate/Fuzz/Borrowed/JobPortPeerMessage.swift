@@ -1,1 +1,0 @@
-../../../../Sources/Agent/HoldfastDaemon/Ports/JobPortPeerMessage.swift

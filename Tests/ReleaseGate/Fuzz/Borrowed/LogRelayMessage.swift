@@ -1,1 +1,0 @@
-../../../../Sources/Agent/HoldfastDaemon/Logs/LogRelayMessage.swift

@@ -1,1 +1,0 @@
-../../../../Sources/Agent/HoldfastTransport/Handshake/PeerHello.swift

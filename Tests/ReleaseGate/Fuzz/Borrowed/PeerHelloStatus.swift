@@ -1,1 +1,0 @@
-../../../../Sources/Agent/HoldfastTransport/Handshake/PeerHelloStatus.swift

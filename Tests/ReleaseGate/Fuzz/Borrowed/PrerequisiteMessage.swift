@@ -1,1 +1,0 @@
-../../../../Sources/Agent/HoldfastDaemon/Prerequisites/PrerequisiteMessage.swift

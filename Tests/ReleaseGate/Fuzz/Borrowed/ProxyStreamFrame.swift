@@ -1,1 +1,0 @@
-../../../../Sources/Agent/HoldfastTransport/Proxy/ProxyStreamFrame.swift

@@ -1,1 +1,0 @@
-../../../Support/API/SampleBackup.swift

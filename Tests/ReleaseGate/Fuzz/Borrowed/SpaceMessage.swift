@@ -1,1 +1,0 @@
-../../../../Sources/Agent/HoldfastDaemon/Space/SpaceMessage.swift
