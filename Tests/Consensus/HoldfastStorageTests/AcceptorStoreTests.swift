@@ -50,6 +50,8 @@ extension StorageTests {
             mkdir(archive, 0o700)
             rename(path + "/store.db", archive + "/store.db")
             #expect(try DecommissionMarker.archiveFiles(path) == archive)
+            #expect(try DecommissionMarker.archiveFiles(path) == nil)
+            #expect(DecommissionMarker.archives(in: path) == [archive])
             #expect(try self.fixture.load().configuration == nil)
             let old = try AcceptorStore(
                 directory: archive, host: HostName("h1"), freshIdentity: StoreFixture.identity)

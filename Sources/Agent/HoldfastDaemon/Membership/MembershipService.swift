@@ -335,9 +335,8 @@ final class MembershipService {
     ) {
         self.node.refresh {
             guard let configuration = self.cache.configuration else {
-                return completion(
-                    .success(self.document("This host is not in a cluster, so nothing was changed"))
-                )
+                let text = "This host is not in a cluster, so nothing was changed"
+                return completion(.success(self.document(text + self.noteOnOldData(newest: nil))))
             }
             let isRemoved = self.cache.health.isRemoved || self.wasReportedRemoved
             // The cluster continues without a removed host, which has only its own data to discard.
@@ -495,10 +494,7 @@ final class MembershipService {
                 cluster: "", hosts: [], voters: [], desiredVoterCount: 0,
                 summary: isDestroyed
                     ? "Cluster \(cluster) was deleted" : "\(host) has left \(cluster)")
-            if let archive {
-                document.summary +=
-                    ". This host's old data is in \(archive); delete it once you no longer need it"
-            }
+            document.summary += self.noteOnOldData(newest: archive)
             document.warning = warning
             completion(.success(document))
         } catch {
@@ -511,6 +507,11 @@ final class MembershipService {
                         next: "check the disk and its free space, then run the same command again",
                         exit: .inputOutput)))
         }
+    }
+
+    private func noteOnOldData(newest: String?) -> String {
+        self.restart.directory.map { DataDirectoryAdvice.noteOnOldData(in: $0, newest: newest) }
+            ?? ""
     }
 
     // MARK: Responses

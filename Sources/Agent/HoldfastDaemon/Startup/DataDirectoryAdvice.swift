@@ -220,3 +220,21 @@ struct DataDirectoryAdvice: Sendable {
         )
     }
 }
+
+extension DataDirectoryAdvice {
+    /// Returns the sentences that name all data that was set aside, to be appended to another one.
+    ///
+    /// An interrupted command never said where it put the data, so its repetition names the earlier places too.
+    static func noteOnOldData(in directory: String, newest: String?) -> String {
+        let earlier = DecommissionMarker.archives(in: directory).filter { $0 != newest }
+        let sentences = [
+            newest.map {
+                ". This host's old data is in \($0); delete it once you no longer need it"
+            },
+            earlier.isEmpty
+                ? nil
+                : ". Data that was set aside earlier is in \(earlier.joined(separator: ", "))",
+        ]
+        return sentences.compactMap(\.self).joined()
+    }
+}

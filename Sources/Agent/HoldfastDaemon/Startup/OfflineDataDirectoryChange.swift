@@ -82,9 +82,9 @@ package enum OfflineDataDirectoryChange: Sendable {
     }
 
     private static func reset(_ directory: String) throws(FatalStoreError) -> String {
-        let target = try DecommissionMarker.archiveFiles(directory)
-        return "This host is no longer in a cluster. Its old data is in \(target). Delete that "
-            + "directory once the cluster works again."
+        let archive = try DecommissionMarker.archiveFiles(directory)
+        return "This host is no longer in a cluster"
+            + DataDirectoryAdvice.noteOnOldData(in: directory, newest: archive) + "."
     }
 
     private static func adopt(

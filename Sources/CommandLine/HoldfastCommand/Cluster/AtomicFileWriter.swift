@@ -6,7 +6,8 @@ internal import SystemPackage
 /// Writes a file that appears atomically when it is complete, and that only its owner can read.
 ///
 /// The data goes to an unnamed `O_TMPFILE` file, so an interrupted command leaves nothing behind.
-/// On a file system without `O_TMPFILE`, the data goes to a file with the suffix `.part`.
+/// On a file system without `O_TMPFILE`, the data goes to `PATH.RANDOM.part`. Its writer locks it, so that
+/// the next one can tell whether it was left behind.
 final class AtomicFileWriter: Sendable {
     private let path: String
     private let temporaryPath: String
@@ -24,7 +25,8 @@ final class AtomicFileWriter: Sendable {
                 next: "specify another path, or '-' for standard output", exitStatus: .cannotCreate)
         }
         self.path = path
-        self.temporaryPath = path + ".part"
+        self.temporaryPath =
+            "\(path).\(String(UInt64.random(in: 1 << 60 ... .max), radix: 16)).part"
         do {
             (self.descriptor, self.usesNamedTemporary) = try Self.create(path, self.temporaryPath)
         } catch {
@@ -33,6 +35,8 @@ final class AtomicFileWriter: Sendable {
                 next: "use a directory that you can write to",
                 exitStatus: .cannotCreate)
         }
+        flock(self.descriptor.rawValue, LOCK_EX | LOCK_NB)
+        self.removeLeftovers()
     }
 
     private static func create(
@@ -42,7 +46,6 @@ final class AtomicFileWriter: Sendable {
             return (try .openFile(Self.parentDirectory(of: path), .writeOnly, Self.unnamed), false)
         } catch {
             guard [EOPNOTSUPP, EISDIR, EINVAL].contains(error.rawValue) else { throw error }
-            unlink(temporaryPath)
             return (try .openFile(temporaryPath, .writeOnly, [.create, .exclusiveCreate]), true)
         }
     }
@@ -70,15 +73,34 @@ final class AtomicFileWriter: Sendable {
             try self.descriptor.sync()
             defer { unlink(self.temporaryPath) }
             if !self.usesNamedTemporary {
-                unlink(self.temporaryPath)
                 let source = "/proc/self/fd/\(self.descriptor.rawValue)"
                 try Errno.check(
                     linkat(AT_FDCWD, source, AT_FDCWD, self.temporaryPath, AT_SYMLINK_FOLLOW))
             }
             try Errno.check(rename(self.temporaryPath, self.path))
+            do throws(Errno) {
+                try FileDescriptor.withFile(Self.parentDirectory(of: self.path)) { try $0.sync() }
+            } catch {
+                // Some directories cannot be read, and some file systems cannot sync them.
+                guard [EACCES, EINVAL, EOPNOTSUPP].contains(error.rawValue) else { throw error }
+            }
         }
-        try? FileDescriptor.withFile(Self.parentDirectory(of: self.path), .readOnly, .directory) {
-            try $0.sync()
+    }
+
+    /// Removes the temporary files of earlier writers that were killed.
+    private func removeLeftovers() {
+        let directory = Self.parentDirectory(of: self.path)
+        let prefix = (self.path.split(separator: "/").last ?? "") + "."
+        for name in DirectoryListing.names(in: directory, startingWith: String(prefix)) {
+            let rest = name.dropFirst(prefix.count)
+            guard !self.temporaryPath.hasSuffix(name), rest.dropFirst(16) == ".part",
+                rest.prefix(16).allSatisfy(\.isHexDigit)
+            else {
+                continue
+            }
+            try? FileDescriptor.withFile("\(directory)/\(name)", .readWrite, .noFollow) {
+                if flock($0.rawValue, LOCK_EX | LOCK_NB) == 0 { unlink("\(directory)/\(name)") }
+            }
         }
     }
 
@@ -88,7 +110,10 @@ final class AtomicFileWriter: Sendable {
         } catch {
             throw .system(
                 "cannot write \(self.path)", cause: error,
-                next: "free some disk space, or use another path", exitStatus: .inputOutput)
+                next: [ENOSPC, EDQUOT].contains(error.rawValue)
+                    ? "free some disk space, or use another path"
+                    : "try again, or use another path",
+                exitStatus: .inputOutput)
         }
     }
 }

@@ -8,6 +8,7 @@ internal import SystemPackage
 /// The next agent or `--reset-data` finishes an interrupted change.
 package enum DecommissionMarker {
     private static let markerName = "left"
+    private static let archivePrefix = "old-"
     /// The agent's files in deletion order, excluding the lock file.
     ///
     /// The host key is first. If it outlived the store, a new store would take over the identity of
@@ -28,7 +29,7 @@ package enum DecommissionMarker {
     package static func mark(_ path: String, keepsFiles: Bool) throws(FatalStoreError) -> String? {
         var name = try Self.read(path) ?? ""
         if name.isEmpty, keepsFiles {
-            name = "old-" + String(UInt32.random(in: 1 << 28 ... .max), radix: 16)
+            name = Self.archivePrefix + String(UInt32.random(in: 1 << 28 ... .max), radix: 16)
         }
         try DataDirectory.replace(Self.markerName, in: path, with: name, as: .writeFile)
         return name.isEmpty ? nil : "\(path)/\(name)"
@@ -79,12 +80,25 @@ package enum DecommissionMarker {
 
     /// Moves the agent's files into a subdirectory, so that the next agent starts with no state.
     ///
-    /// - Returns: The path of the subdirectory.
+    /// - Returns: The path of the subdirectory, or `nil` if there was nothing to move.
     /// - Throws: `.inUse` if an agent is running, or `.systemCallFailed`.
-    package static func archiveFiles(_ path: String) throws(FatalStoreError) -> String {
+    package static func archiveFiles(_ path: String) throws(FatalStoreError) -> String? {
         let directory = try DataDirectory(path)
+        let isEmpty = Self.files.allSatisfy {
+            access("\(path)/\($0)", F_OK) != 0 && errno == ENOENT
+        }
+        guard Self.isMarked(path) || !isEmpty else {
+            // An earlier attempt may have ended before its last sync.
+            try directory.sync()
+            return nil
+        }
         let target = try Self.mark(path, keepsFiles: true)
         try Self.wipe(directory)
-        return target ?? path
+        return target
+    }
+
+    /// Returns the paths of the subdirectories with files that were set aside.
+    package static func archives(in path: String) -> [String] {
+        DirectoryListing.names(in: path, startingWith: Self.archivePrefix).map { "\(path)/\($0)" }
     }
 }
