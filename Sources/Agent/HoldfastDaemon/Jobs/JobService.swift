@@ -157,8 +157,10 @@ final class JobService {
         includesDefinitions: Bool = true, onlyDependents: Bool = false,
         _ completion: @escaping ReplyHandler<KeyList>
     ) {
+        // A resumed `holdfast each` must not miss a job that still runs.
+        let asksQuorum = range.prefix.utf8.starts(with: ReservedKeyPrefixes.each.utf8)
         self.context.requireCompleteCache(
-            "cannot list the jobs and locks", { completion(.failure($0)) }
+            "cannot list the jobs and locks", asksQuorum: asksQuorum, { completion(.failure($0)) }
         ) {
             let builder = self.context.documentBuilder
             var list = KeyList(keys: [])

@@ -1,12 +1,21 @@
 internal import Glibc
+internal import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastSystem
 internal import SystemPackage
 
 /// The file of `holdfast each --joblog`, which has one tab-separated row for each finished line.
+///
+/// The header ends with the prefix of the jobs, by which a later invocation finds those that still run.
 struct EachJobLog: Sendable {
-    private static let header = Array("Seq\tHost\tStarttime\tJobRuntime\tExitval\tInput".utf8)
+    private static let columns = "Seq\tHost\tStarttime\tJobRuntime\tExitval\tInput\t"
 
+    /// The prefix of the keys of all invocations with this log, which ends with a slash.
+    private(set) var prefix = ""
+    /// Whether the prefix was made for this file, and not for one of which it is a copy.
+    private(set) var ownsJobs = true
+    /// Whether an earlier invocation has used this log.
+    private(set) var isReused = false
     private let path: String
     private let file: FileDescriptor
     /// The hash of each line that has succeeded in an earlier invocation, by line number.
@@ -25,14 +34,26 @@ struct EachJobLog: Sendable {
         guard flock(self.file.rawValue, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK else {
             throw self.failure("another 'holdfast each' is using it", "wait until it has finished")
         }
+        var status = stat()
+        fstat(self.file.rawValue, &status)
+        let own = ReservedKeyPrefixes.each + String(status.st_ino, radix: 36) + "-"
+        self.prefix = own + EachRunner.randomName() + "/"
         let size = Int(lseek(self.file.rawValue, 0, SEEK_END))
         lseek(self.file.rawValue, 0, SEEK_SET)
         var (input, length) = (EachInput(self.file.rawValue, separator: 0x0A), 0)
-        if size > 0, try input.next() != Self.header {
-            throw self.failure("it is not a job log", "pass another file to --joblog")
+        if size > 0 {
+            let header = String(decoding: try input.next() ?? [], as: UTF8.self)
+            guard header.hasPrefix(Self.columns + ReservedKeyPrefixes.each), header.hasSuffix("/"),
+                header.count > (Self.columns + ReservedKeyPrefixes.each).count,
+                header.utf8.count < size
+            else { throw self.failure("it is not a job log", "pass another file to --joblog") }
+            let prefix = String(header.dropFirst(Self.columns.count))
+            if resumes || prefix.hasPrefix(own) {
+                (self.prefix, self.isReused, self.ownsJobs) = (prefix, true, prefix.hasPrefix(own))
+                length = header.utf8.count + 1
+            }
         }
-        if resumes, size > Self.header.count {
-            length = Self.header.count + 1
+        if resumes, self.isReused {
             // A crash can leave an incomplete row at the end.
             while let row = try input.next(), length + row.count < size {
                 length += row.count + 1
@@ -44,7 +65,10 @@ struct EachJobLog: Sendable {
             }
         }
         if size > length { try? self.file.resize(to: Int64(length)) }
-        if length == 0 { try self.append(Self.header) }
+        guard length == 0 else { return }
+        try self.append(Array((Self.columns + self.prefix).utf8))
+        // A log can also be a pipe or a terminal.
+        try? self.file.sync()
     }
 
     /// Returns whether a line has succeeded in an earlier invocation.

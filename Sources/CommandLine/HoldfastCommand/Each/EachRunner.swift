@@ -95,6 +95,8 @@ final class EachRunner: Sendable {
     private static let hostExclusionTime = Duration.seconds(60)
     /// The time to delete the jobs if an attempt has already used up the grace period.
     private static let lateDeletionTimeout = Duration.milliseconds(500)
+    /// The time for an earlier invocation's commands to end, which they do by themselves a minute after it.
+    private static let earlierJobsTimeout = Duration.seconds(90)
     private static let startTimeout = Duration.seconds(15)
     /// The exit status that is logged for a timeout, as in timeout(1).
     private static let timeoutStatus: Int32 = 124
@@ -105,12 +107,16 @@ final class EachRunner: Sendable {
     private let state: Monitor<State>
     /// The time spent to reach the agent, which counts toward the first timeout of each slot.
     private let connectTime: Duration
-    private let name = ReservedKeyPrefixes.each + String(UInt64.random(in: 0..<1 << 48), radix: 36)
+    /// The prefix of this invocation's keys.
+    private let name: String
+
+    static func randomName() -> String { String(UInt64.random(in: 0..<1 << 48), radix: 36) }
 
     init(_ command: EachCommand, _ client: HoldfastClient, log: EachJobLog?) throws {
         self.command = command
         self.client = client
         self.log = log
+        self.name = (log?.prefix ?? ReservedKeyPrefixes.each) + Self.randomName()
         self.state = Monitor(
             State(
                 window: EachWindow(retries: command.retries),
@@ -122,6 +128,7 @@ final class EachRunner: Sendable {
     ///
     /// - Throws: The error that kept lines from running, after the running commands have ended.
     func run() throws -> Int {
+        if let log, log.isReused { try self.endEarlierJobs(of: log) }
         guard DetachedThread.start({ self.readInput() }), DetachedThread.start({ self.print() })
         else { throw Self.threadFailure }
         var refreshedAt = ContinuousClock.now
@@ -162,6 +169,40 @@ final class EachRunner: Sendable {
         let (failure, count) = self.state.update { ($0.failure, $0.window.failedCount) }
         if let failure, TerminationSignalRecorder.exitStatus == nil { throw failure }
         return count
+    }
+
+    /// Deletes the jobs that earlier invocations have left, and waits until none of them runs.
+    ///
+    /// A job that starts later never executes its command, because that waits for its client.
+    private func endEarlierJobs(of log: EachJobLog) throws {
+        let deadline = ContinuousClock.now + Self.earlierJobsTimeout
+        var deleted: Set<String> = []
+        try TerminalWaitNotice.during("the commands of an earlier 'holdfast each' to end") {
+            while TerminationSignalRecorder.exitStatus == nil {
+                var jobs: [KeyDocument] = []
+                try self.client.forEachPage(
+                    of: EndpointRequest(.listKeys).with(.omitDefinitions, true), prefix: log.prefix
+                ) { jobs += $0 }
+                // The original of a copied log may be in use, so its jobs are only awaited.
+                let keys = log.ownsJobs ? jobs.map(\.key).filter { !deleted.contains($0) } : []
+                if !keys.isEmpty {
+                    let result = try self.client.send(
+                        try EndpointRequest(.deleteJobs, body: BulkJobDeletionRequest(keys: keys)))
+                    if result.failures.isEmpty, result.notAttempted == 0 { deleted.formUnion(keys) }
+                }
+                guard let job = jobs.first(where: { $0.host != nil }) else { return }
+                guard ContinuousClock.now < deadline else {
+                    throw CommandFailure(
+                        summary: "no line was started",
+                        why: "a command of an earlier 'holdfast each' with this job log still runs "
+                            + "on \(job.host ?? "")",
+                        next:
+                            "see 'holdfast show \(shell: job.key)', and try again when it has ended",
+                        exitStatus: .temporary)
+                }
+                usleep(250_000)
+            }
+        }
     }
 
     // MARK: Scheduling

@@ -60,6 +60,26 @@ extension EndToEndTests {
             }
         }
 
+        @Test(
+            "After each was killed, no line runs beside its old copy", arguments: ["--resume", ""])
+        func resumesAfterKill(option: String) throws {
+            try Cluster.runFormed { cluster in
+                // The first copy of each line takes two seconds to stop.
+                let script =
+                    "exec 9>>lock{}; flock -n 9 || exit 9; mkdir began{} || exit 0; "
+                    + #"trap "sleep 2; exit" TERM; sleep 1000 & wait"#
+                let each = "holdfast each --joblog log \(option) -- sh -c '\(script)'"
+                try cluster.expectCommand(
+                    """
+                    seq 3 >list; \(each) <list &
+                    for _ in $(seq 300); do ls -d began{1,2,3} 2>/dev/null && break; sleep 0.1; done
+                    kill -KILL $!
+                    """, prints: "began3")
+                try cluster.expectCommand("\(each) <list", at: cluster.hosts[1])
+                try cluster.retryUntilSuccess("holdfast ps >jobs && ! grep each/ jobs")
+            }
+        }
+
         @Test("--max-running limits the commands on all hosts together")
         func limitsTotal() throws {
             try Cluster.runFormed { cluster in
