@@ -481,11 +481,13 @@ extension MembershipService {
             }
             var admission = request.admission
             admission.replaces = invitation?.record.replaces ?? admission.replaces
+            // A host is in the cluster only after a grant, which follows all steps of its admission.
+            let isUnfinished = request.cluster == nil && admission.replaces != nil
             // The replaced host departs, which revokes the invitations.
             func finish(_ response: PeerJoinResponse) {
-                guard case .admitted = response, admission.replaces != nil,
-                    invitation?.isRevoked == false
-                else { return completion(response) }
+                guard case .admitted = response, isUnfinished, invitation != nil else {
+                    return completion(response)
+                }
                 self.invitations.revokeAll("cannot join") { failure in
                     completion(failure.map { PeerJoinResponse(incomplete: $0) } ?? response)
                 }
@@ -496,9 +498,31 @@ extension MembershipService {
                 $0.host == admission.host && $0.acceptor == admission.acceptor && !$0.isLeaving
                     && key.authenticates($0.key ?? $0.acceptor)
             }
-            if isMember {
+            let replaced = self.cache.hosts.first {
+                isUnfinished && $0 == admission.replaces && $0 != admission.host
+            }
+            if isMember, !isUnfinished, invitation?.isRevoked == false,
+                let other = admission.replaces,
+                other != admission.host, self.cache.hosts.contains(other)
+            {
+                return refuse(
+                    "\(admission.host) is already a member, so it cannot take the place of \(other)",
+                    next: "nothing was changed. Use this invitation on a new host", .configuration)
+            }
+            if isMember, replaced == nil {
                 return finish(
                     .admitted(JoinGrant(configuration: configuration, members: self.cache.members)))
+            }
+            // The invitation's rights may have ended since the attempt that admitted this host.
+            func finishOrAdvise(_ response: PeerJoinResponse) {
+                guard isMember, let replaced, case .refused(let refusal) = response,
+                    refusal.exitStatus == ExitStatusCode.notPermitted.rawValue
+                else { return finish(response) }
+                refuse(
+                    "an earlier attempt admitted \(admission.host), but did not remove \(replaced), and \(refusal.reason)",
+                    next:
+                        "run 'holdfast remove \(shell: replaced)' on a member, then repeat this command",
+                    .notPermitted)
             }
             // An uninvited host learns nothing else about the cluster.
             guard let (number, record, isRevoked) = invitation else {
@@ -529,7 +553,7 @@ extension MembershipService {
             }
             self.node.request(.syncClock) { _ in
                 self.node.refresh(.admission(admission)) {
-                    self.admit(admission, by: number, isRevoked ? nil : record, finish)
+                    self.admit(admission, by: number, isRevoked ? nil : record, finishOrAdvise)
                 }
             }
         }

@@ -338,7 +338,7 @@ final class MembershipService {
                 let text = "This host is not in a cluster, so nothing was changed"
                 return completion(.success(self.document(text + self.noteOnOldData(newest: nil))))
             }
-            let isRemoved = self.cache.health.isRemoved || self.wasReportedRemoved
+            let isRemoved = self.isRemoved
             // The cluster continues without a removed host, which has only its own data to discard.
             if let cluster, !isRemoved || cluster != configuration.name {
                 if let failure = self.refusal(toDestroying: cluster, configuration) {
@@ -362,6 +362,13 @@ final class MembershipService {
             }
             self.withdraw(from: configuration.name, completion)
         }
+    }
+
+    /// Whether the cluster continues without this host, which may still vote until it is replaced (M12).
+    private var isRemoved: Bool {
+        self.cache.health.isRemoved || self.wasReportedRemoved
+            || self.cache.hostRecords[self.hostInfo.host]?.isMember == false
+                && !self.cache.hosts.isEmpty
     }
 
     private func refusal(
@@ -421,7 +428,13 @@ final class MembershipService {
             self.node.request(.drain(host, nil)) { _ in completion(.failure(failure)) }
         }
         self.request(.drain(host, HostRecord.Drain(until: nil)), summary) { result in
-            if case .failure(let failure) = result { return completion(.failure(failure)) }
+            if case .failure(let failure) = result {
+                // An interrupted attempt has removed this host, which has only now learned that.
+                return self.node.refresh {
+                    self.isRemoved
+                        ? self.leave(destroying: nil, completion) : completion(.failure(failure))
+                }
+            }
             self.node.stop(self.localRuns)
             self.waitUntil({ self.localRuns.isEmpty }) {
                 self.node.releaseSession {
