@@ -270,6 +270,7 @@ package final class APILoopNodeClient {
         let health = self.cache.health
         var diagnosis = HostDiagnosis(host: self.host, status: health.status)
         diagnosis.isRemoved = health.isRemoved
+        diagnosis.hasLostAllServers = self.cache.hasLostAllServers
         diagnosis.rolledBackHosts = health.amnesicHosts
         diagnosis.foreignHosts = health.foreignHosts
         diagnosis.returnedHosts = (self.cache.configuration?.origin?.lost ?? []).filter { lost in

@@ -65,7 +65,10 @@ struct InvitationControllerClient {
             }
             guard let record = InvitationRecord(found) else { return completion(.notFound) }
             self.readRevocation("cannot join", onFailure: { completion(.failed($0)) }) {
-                let members = self.node.cache.members.filter { !$0.isLeaving }.map(\.acceptor)
+                // If no server is left, the removed voters are the only way back.
+                let cache = self.node.cache
+                let members = cache.members.filter { !$0.isLeaving || cache.hasLostAllServers }.map(
+                    \.acceptor)
                 completion(.found(record, isRevoked: record.isRevoked(by: $0, members: members)))
             }
         }

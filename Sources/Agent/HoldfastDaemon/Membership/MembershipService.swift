@@ -368,7 +368,7 @@ final class MembershipService {
     private var isRemoved: Bool {
         self.cache.health.isRemoved || self.wasReportedRemoved
             || self.cache.hostRecords[self.hostInfo.host]?.isMember == false
-                && !self.cache.hosts.isEmpty
+                && !self.cache.hasLostAllServers
     }
 
     private func refusal(

@@ -65,6 +65,7 @@ package struct HostDiagnosis {
     private let host: HostName
     private let status: NodeStatus
     package var isRemoved = false
+    var hasLostAllServers = false
     /// Other hosts whose data directory has lost writes (D4).
     package var rolledBackHosts: Set<HostName> = []
     /// Former members that now run another cluster.
@@ -159,6 +160,7 @@ package struct HostDiagnosis {
         switch kind {
         case .splitBrain: self.splitBrain
         case .removed: self.removal
+        case .noHosts: self.missingHosts
         case .lostHostRunning: self.returnedHost
         case .keyRefused: self.refusedKey
         case .noGuard: self.missingGuard
@@ -235,6 +237,19 @@ package struct HostDiagnosis {
         return (
             "this host was removed from \(self.clusterName) and runs no jobs",
             caution + "run 'holdfast leave' here, which sets its data aside. " + Self.rejoinHint
+        )
+    }
+
+    /// The result of two hosts that remove each other at once, whose voters continue to vote (M12).
+    private var missingHosts: Description? {
+        guard self.hasLostAllServers, !self.isRemoved, self.status.configuration != nil else {
+            return nil
+        }
+        return (
+            "every host of \(self.clusterName) that could run jobs was removed, so no job runs",
+            "keep \(Self.list(self.voters)) running, which still has the data. Run 'holdfast invite' here, "
+                + "and 'holdfast join' on a host that is in no cluster. To use a removed host that "
+                + "is not listed here, first run 'holdfast leave' there."
         )
     }
 

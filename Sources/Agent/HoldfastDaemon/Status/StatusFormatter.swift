@@ -20,7 +20,7 @@ package enum StatusFormatter {
     ) -> String {
         let store = status.configuration.flatMap { $0.engine == .builtin ? nil : $0.engine }
         let voters = "\(status.quorum.reachable) of \(status.quorum.total)"
-        if let first = problems.first, first.kind == .splitBrain || first.kind == .removed {
+        if let first = problems.first, [.splitBrain, .removed, .noHosts].contains(first.kind) {
             return first.text
         }
         if let reason = Self.rejectionReason(status) {

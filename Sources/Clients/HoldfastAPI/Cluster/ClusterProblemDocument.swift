@@ -8,6 +8,8 @@ public struct ClusterProblemDocument: Codable, Hashable, Sendable {
         case splitBrain = "split-brain"
         /// This host is no longer a member.
         case removed
+        /// Every host that could run jobs has been removed.
+        case noHosts = "no-hosts"
         /// A host that a recovery declared lost is running with its old data.
         case lostHostRunning = "lost-host-running"
         /// Other hosts reject this host's key.

@@ -156,6 +156,11 @@ package struct ClusterCache: Sendable {
 
     package var configuration: ClusterConfiguration? { self.health.status.configuration }
 
+    /// Whether every host that could run jobs has been removed.
+    package var hasLostAllServers: Bool {
+        !self.members.isEmpty && self.members.allSatisfy { $0.isLeaving || $0.isWitness }
+    }
+
     /// Returns whether a member only votes, and never runs a job (M18).
     package func isWitness(_ host: HostName) -> Bool {
         self.hostRecords[host]?.isWitness
