@@ -1,9 +1,16 @@
 import Foundation
+import Synchronization
 
 private let group = ProcessInfo.processInfo.environment["HOLDFAST_FUZZ"] ?? ""
 private let readers = FuzzTarget.groups[group] ?? []
 /// The indices of the decoders that have accepted an input.
-nonisolated(unsafe) private var accepting: Set<Int> = []
+private let accepting = Mutex<Set<Int>>([])
+
+/// Crashes with a message, which an optimized `preconditionFailure` would omit.
+func fail(_ message: String) -> Never {
+    FileHandle.standardError.write(Data("error: \(message)\n".utf8))
+    abort()
+}
 
 /// Runs one fuzz input.
 ///
@@ -17,7 +24,7 @@ public func testOneInput(_ data: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     let bytes = Array(UnsafeBufferPointer(start: data + 1, count: count - 1))
     guard case .success(let result) = Result(catching: { try readers[index].roundTrip(bytes) })
     else { return 0 }
-    accepting.insert(index)
+    accepting.withLock { _ = $0.insert(index) }
     guard let written = result else { return 0 }
     precondition(
         (try? readers[index].roundTrip(written)) == written,
@@ -51,10 +58,11 @@ enum Fuzz {
     }
 
     private static func reportCoverage() {
-        for index in readers.indices where !accepting.contains(index) {
+        let accepted = accepting.withLock { $0 }
+        for index in readers.indices where !accepted.contains(index) {
             print("never accepted: \(readers[index].name)")
         }
         let endpoints = HandlerFuzzer.shared.withLock { $0.finish() }.map { ", " + $0 } ?? ""
-        print("reached: \(accepting.count) of \(readers.count) decoders" + endpoints)
+        print("reached: \(accepted.count) of \(readers.count) decoders" + endpoints)
     }
 }

@@ -53,7 +53,7 @@ struct FuzzTarget: Sendable {
             let seeds = convert(samples).filter { seed in
                 (try? Result { try self.roundTrip(seed) }.map { _ in true }.get()) == true
             }
-            if seeds.isEmpty { fatalError("no sample of \(files) is valid as \(self.name)") }
+            if seeds.isEmpty { fail("no sample of \(files) is valid as \(self.name)") }
             return seeds
         }
         return target
@@ -229,7 +229,7 @@ struct FuzzTarget: Sendable {
                 // One step can send 600 requests, so longer scripts would take most of the time.
                 try ConnectionFuzzer.run(Array(script.prefix(160)))
             } catch {
-                fatalError("\(error)")
+                fail("\(error)")
             }
         },
         Self.handlers,

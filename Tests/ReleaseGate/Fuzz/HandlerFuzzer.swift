@@ -31,6 +31,7 @@ struct HandlerFuzzer {
     ]
 
     private var server: TestServer?
+    private let router = Router(AnyEndpoint.all)
     private var inputCount = 0
     /// The endpoints that have responded, and whether one of their responses was a success.
     private var outcomes: [ObjectIdentifier: Bool] = [:]
@@ -75,7 +76,7 @@ struct HandlerFuzzer {
             self.inputCount += 1
             if hasLeft || self.inputCount % Self.inputsPerServer == 0 { self.server.take()?.stop() }
         } catch {
-            fatalError("\(error)")
+            fail("\(error)")
         }
     }
 
@@ -98,12 +99,10 @@ struct HandlerFuzzer {
         return server
     }
 
-    nonisolated(unsafe) private static let router = Router(AnyEndpoint.all)
-
     private mutating func record(_ status: Int, for request: String) {
         let words = request.split(separator: " ").map(String.init)
         guard words.count == 2,
-            let match = try? Self.router.match(method: words[0], target: words[1])
+            let match = try? self.router.match(method: words[0], target: words[1])
         else { return }
         let endpoint = ObjectIdentifier(match.arguments.endpoint)
         self.outcomes[endpoint] = self.outcomes[endpoint] == true || status < 300
