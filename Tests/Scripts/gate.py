@@ -112,6 +112,9 @@ def script_phases():
         "swiftpm": [
             script("compute", "Tests/Scripts/check-swift-commands", EVERYDAY_TESTS, ())],
         "disks": [script("pool", f"Tests/Scripts/check-disk-errors {programs}")],
+        "interruptions": [
+            script("pool", f"Tests/Scripts/check-interruptions {programs} builtin 60 && "
+                           f"Tests/Scripts/check-interruptions {programs} postgresql 60", weight=STAGES["pool"])],
         "budgets": [script("quiet", f"Tests/Scripts/check-budgets {programs}", weight=STAGES["quiet"])],
         "install": [
             script("quiet", f"Tests/Scripts/check-package {deb}", MACHINES),
@@ -152,7 +155,7 @@ TEST_PHASES = {
     "postgresql": rf"^SmokeTests\.SmokeTests|^HoldfastEngineTests|{ON_POSTGRESQL}",
 }
 PHASES = ("package mutants models simulation fuzz sanitizer confined shell swiftpm components end-to-end chaos "
-          "etcd postgresql disks budgets install release limits manual interfaces").split()
+          "etcd postgresql disks interruptions budgets install release limits manual interfaces").split()
 
 
 def debian_packages(phase):
@@ -174,6 +177,7 @@ def debian_packages(phase):
         "etcd": tests + "etcd-server etcd-client",
         "postgresql": tests + "postgresql-15 pgbouncer",
         "disks": "e2fsprogs iproute2 python3-fusepy",
+        "interruptions": "iproute2 postgresql-15 strace tini",
         "budgets": "valgrind",
         "install": machines + "curl rpm",
         "release": machines + "ansible-core ansible-lint apt-utils curl gnupg openssh-client openssh-server "
