@@ -33,7 +33,9 @@ extension RecoveryService {
             }
             request.streamBytes { subscriber in self.backup { subscriber($0.map(audit)) } }
         }
-        router.handle(.uploadBackup) { self.restore($0.bytes, at: $0[.offset] ?? 0, $0.reply) }
+        router.handle(.uploadBackup) {
+            self.restore($0.bytes, at: $0[.offset] ?? 0, from: $0.peer.processID, $0.reply)
+        }
         router.handle(.restore) { request in
             let (name, above) = (request[.newClusterName], request.highestToken)
             if request[.checkStoreOnly] {
@@ -44,7 +46,8 @@ extension RecoveryService {
                     request.auditedSteps("init \(name) --from store"))
             } else {
                 self.createClusterFromBackup(
-                    name, above: above, request.auditedSteps("init \(name) --from"))
+                    name, above: above, from: request.peer.processID,
+                    request.auditedSteps("init \(name) --from"))
             }
         }
     }

@@ -18,6 +18,8 @@ final class RecoveryService {
     private var cache: ClusterCache { self.node.cache }
     /// The parser for the backup that is being uploaded to this host.
     private var reader: BackupReader?
+    /// The processes that have recently begun an upload, of which only the last may continue.
+    private var uploaders: [Int32] = []
 
     /// The time that a host needs, after the last old lease has expired, to notice that it may
     /// claim jobs.
@@ -153,8 +155,11 @@ final class RecoveryService {
 
     private static let restoreFailureSummary = "cannot restore the backup"
 
+    /// Returns whether another upload has replaced the one of a client process.
+    private func isDisplaced(_ client: Int32) -> Bool { self.uploaders.dropLast().contains(client) }
+
     func restore(
-        _ bytes: [UInt8], at offset: Int,
+        _ bytes: [UInt8], at offset: Int, from client: Int32,
         _ completion: @escaping ReplyHandler<RestoreProgressDocument>
     ) {
         self.node.refresh {
@@ -162,20 +167,23 @@ final class RecoveryService {
                 return completion(
                     .failure(self.failure(.alreadyMember(of: name), Self.restoreFailureSummary)))
             }
-            guard offset == 0 else { return self.restoreChunk(bytes, at: offset, completion) }
+            guard offset == 0 else {
+                return self.restoreChunk(bytes, at: offset, client, completion)
+            }
+            self.uploaders = self.uploaders.suffix(64).filter { $0 != client } + [client]
             self.reader = BackupReader()
             self.request(.restore([], nil), Self.restoreFailureSummary) { failure in
                 if let failure { return completion(.failure(failure)) }
-                self.restoreChunk(bytes, at: 0, completion)
+                self.restoreChunk(bytes, at: 0, client, completion)
             }
         }
     }
 
     private func restoreChunk(
-        _ bytes: [UInt8], at offset: Int,
+        _ bytes: [UInt8], at offset: Int, _ client: Int32,
         _ completion: @escaping ReplyHandler<RestoreProgressDocument>
     ) {
-        guard self.reader?.byteCount == offset else {
+        guard self.reader?.byteCount == offset, !self.isDisplaced(client) else {
             return completion(.failure(Self.outOfOrderError))
         }
         let rows: [RegisterRow]
@@ -188,7 +196,7 @@ final class RecoveryService {
                     .badRequest(Self.restoreFailureSummary, why: error.reason, next: error.hint)))
         }
         func done() {
-            guard let reader = self.reader else {
+            guard let reader = self.reader, !self.isDisplaced(client) else {
                 return completion(.failure(Self.outOfOrderError))
             }
             completion(
@@ -238,15 +246,17 @@ final class RecoveryService {
 
     private static let outOfOrderError = APIFailure(
         status: 409, summary: RecoveryService.restoreFailureSummary,
-        why: "the upload arrived out of order, or the agent restarted during it",
-        next: "restore the backup again. This host is still not in a cluster",
+        why: "the upload arrived out of order, another one has replaced it, or the agent restarted",
+        next: "restore the backup again. This command has created no cluster",
         exit: .temporary)
 
     func createClusterFromBackup(
-        _ name: String, above: Token?, _ completion: @escaping ReplyHandler<MembershipDocument>
+        _ name: String, above: Token?, from client: Int32,
+        _ completion: @escaping ReplyHandler<MembershipDocument>
     ) {
         self.context.checkStore(for: name) { result in
             switch result {
+            case .success where self.isDisplaced(client): completion(.failure(Self.outOfOrderError))
             case .success(let warning):
                 self.createClusterFromBackup(name, above: above, warning: warning, completion)
             case .failure(let failure): completion(.failure(failure))
@@ -263,6 +273,7 @@ final class RecoveryService {
         }
         var options = RestoreOptions(
             longestLease: head.maxLeaseDuration, takenAt: head.createdAt, above: above)
+        options.rowCount = self.reader.map { Int($0.rowCount) }
         options.targetVoterCount = head.desiredVoterCount
         options.replacementDelay = head.replacementDelay
         let source =
@@ -336,29 +347,29 @@ final class RecoveryService {
         _ completion: @escaping ReplyHandler<MembershipDocument>
     ) {
         let summary = "cannot create a cluster"
-        self.request(.restore([], options), summary) { failure in
-            if let failure { return completion(.failure(failure)) }
-            self.request(.createCluster(name: name), summary) { failure in
-                // After a refusal, the node has discarded the rows.
-                self.reader = nil
-                if let failure { return completion(.failure(failure)) }
-                self.whenVoting(within: options.longestLease + .seconds(10)) {
-                    let status = self.cache.health.status
-                    if !status.quorum.isAvailable,
-                        let problem = EngineAdvice(status)?.unavailableStore
-                    {
-                        let failure = APIFailure(
-                            status: 503, summary: "\(name) was created, but does not run yet",
-                            why: problem.text, next: "run 'holdfast status'", exit: .unavailable)
-                        return completion(.failure(failure))
-                    }
-                    let engine = EngineAdvice(status)?.document.name
-                    var document = self.context.membership(
-                        "Cluster \(name) is running\(engine.map { " on \($0)" } ?? ""), restored from "
-                            + "\(source): 1 host, 1 voter")
-                    document.warning = warning
-                    completion(.success(document))
+        // No request may come between these two, because it would discard the options.
+        var refusal: APIFailure?
+        self.request(.restore([], options), summary) { refusal = $0 }
+        self.request(.createCluster(name: name), summary) { failure in
+            // After a refusal, the node has discarded the rows.
+            self.reader = nil
+            if let failure = refusal ?? failure { return completion(.failure(failure)) }
+            self.whenVoting(within: options.longestLease + .seconds(10)) {
+                let status = self.cache.health.status
+                if !status.quorum.isAvailable,
+                    let problem = EngineAdvice(status)?.unavailableStore
+                {
+                    let failure = APIFailure(
+                        status: 503, summary: "\(name) was created, but does not run yet",
+                        why: problem.text, next: "run 'holdfast status'", exit: .unavailable)
+                    return completion(.failure(failure))
                 }
+                let engine = EngineAdvice(status)?.document.name
+                var document = self.context.membership(
+                    "Cluster \(name) is running\(engine.map { " on \($0)" } ?? ""), restored from "
+                        + "\(source): 1 host, 1 voter")
+                document.warning = warning
+                completion(.success(document))
             }
         }
     }

@@ -148,7 +148,7 @@ final class StoreRestoreOperation {
         var options = RestoreOptions(
             longestLease: self.longestLease, takenAt: self.newestTime,
             above: above.map { max($0, ceiling) })
-        options.storeRowCount = self.rowCount
+        (options.rowCount, options.isFromStore) = (self.rowCount, true)
         return options
     }
 

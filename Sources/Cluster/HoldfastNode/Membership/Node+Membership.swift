@@ -127,14 +127,12 @@ extension Node {
             configuration = configuration.recovered(
                 by: voter, without: [], nonce: self.outbox.randomness.nextIdentifier(), base: base,
                 time: self.now.wall)
-            if let count = options.storeRowCount {
-                // Another request may have cleared the rows, and the store has the only other copy.
-                guard count == self.acceptor.count else { return self.refuse(id, .busy) }
-                return self.createOnEngine(configuration, id, replacesHead: true)
+            guard options.rowCount ?? self.acceptor.count == self.acceptor.count else {
+                return self.refuse(id, .busy)
             }
-        } else {
-            self.clearRows()
+            return self.createOnEngine(configuration, id, replacesHead: options.isFromStore)
         }
+        self.clearRows()
         self.createOnEngine(configuration, id)
     }
 

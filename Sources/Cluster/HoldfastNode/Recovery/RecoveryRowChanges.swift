@@ -108,8 +108,10 @@ package struct RestoreOptions: Equatable, Sendable {
     /// How long the old cluster waited before it replaced a voter, or `nil` if replacement was
     /// disabled (M13).
     package var replacementDelay: Duration? = ClusterConfiguration.defaultReplacementDelay
-    /// The number of rows, if they come from the external store, whose head is marked as restored.
-    package var storeRowCount: Int?
+    /// The number of rows that this restore has stored, if another request can have cleared them.
+    package var rowCount: Int?
+    /// Whether the rows come from the external store, whose head is marked as restored.
+    package var isFromStore = false
 
     package init(longestLease: Duration, takenAt: WallTime, above: Token? = nil) {
         self.longestLease = longestLease

@@ -504,6 +504,11 @@ struct MembershipTests {
         stray.register.key = "stray"
         var options = RestoreOptions(longestLease: longestLease, takenAt: cluster.currentTime.wall)
         (options.targetVoterCount, options.replacementDelay) = (5, nil)
+        // Another request has cleared the rows.
+        options.rowCount = rows.count
+        _ = cluster.perform(.restore([], options), at: self.d)
+        #expect(
+            cluster.perform(.createCluster(name: "a"), at: self.d) == .membership(.refused(.busy)))
         let parts: [([RegisterRow], RestoreOptions?)] = [
             ([], nil), ([stray], nil), ([], nil), (rows, nil), ([], options),
         ]

@@ -321,7 +321,7 @@ extension Simulation {
         var options = RestoreOptions(
             longestLease: self.settings.lease.leaseDuration, takenAt: WallTime(milliseconds: 0),
             above: self.settings.hasSynchronizedClocks ? nil : self.checker.recovery.highestCounter)
-        options.storeRowCount = rows.count
+        (options.rowCount, options.isFromStore) = (rows.count, true)
         self.log(nil, "sim", "restores \(rows.count) rows from the store")
         return [
             .restore([], nil), .restore(rows, nil), .restore([], options),
