@@ -80,8 +80,8 @@ package enum NodeResponse: Equatable, Sendable {
     indirect case refused(KeyRecordChange.Refusal, KeyRecord?)
     /// The chosen record of an entry, and the reason if the change was rejected.
     case entry(EntryRecord?, EntryRecordChange.Refusal?)
-    /// All keys that had a record at the time of the request, or the entry keys that
-    /// `NodeRequest.listUnlearnedTasks` has found.
+    /// All keys that had a record at the time of the request, or the keys that
+    /// `NodeRequest.listUnlearned` has found.
     ///
     /// The set may include keys without a chosen record.
     ///

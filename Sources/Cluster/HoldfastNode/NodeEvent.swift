@@ -74,9 +74,9 @@ package enum NodeRequest: Equatable, Sendable {
     indirect case changeEntry(EntryID, RequestedEntryChange, within: Duration?)
     /// Lists all keys that have a record, by scanning a majority of voters (P8).
     case listKeys
-    /// Lists the entry keys of a queue's tasks that may be newer than this host's cache, by
+    /// Lists the keys in a bucket that have a prefix and may be newer than this host's cache, by
     /// scanning a majority of voters (P8).
-    case listUnlearnedTasks(Key)
+    case listUnlearned(RegisterID)
     /// Makes this host cache all records for one minute.
     ///
     /// A non-voter otherwise caches only the records that involve it.
@@ -133,7 +133,7 @@ extension NodeRequest {
             true
         case .setReplacementDelay: true
         case .backup, .syncClock: false
-        case .read, .change, .readEntry, .changeEntry, .listKeys, .listUnlearnedTasks, .syncAll:
+        case .read, .change, .readEntry, .changeEntry, .listKeys, .listUnlearned, .syncAll:
             false
         }
     }

@@ -214,6 +214,25 @@ package final class APILoopNodeClient {
     /// A non-voter learns only the records that concern it.
     var isCacheComplete: Bool { self.cache.isComplete }
 
+    /// Brings every change that was chosen under a prefix before this call into the cache (P8).
+    func catchUp(on prefix: RegisterID, _ completion: @escaping (_ hasQuorum: Bool) -> Void) {
+        self.request(.listUnlearned(prefix)) { response in
+            guard case .keys(let found) = response else { return completion(false) }
+            let keys = Array(found)
+            var hasQuorum = true
+            AdaptiveBatch(concurrency: 64).run(Array(keys.indices)) { index, done in
+                guard hasQuorum else { return done(.completed) }
+                let entry = EntryID(RegisterID(bucket: prefix.bucket, key: keys[index].text))
+                self.request(entry.map { .readEntry($0, within: nil) } ?? .read(keys[index])) {
+                    if $0 == .noQuorum || $0 == .unknown { hasQuorum = false }
+                    done(.completed)
+                }
+            } then: { _ in
+                self.refresh { completion(hasQuorum) }
+            }
+        }
+    }
+
     /// Keeps the whole cache up to date, even on a non-voter, until the returned function is
     /// called.
     func subscribeToAll() -> () -> Void {

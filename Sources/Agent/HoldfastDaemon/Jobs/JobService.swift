@@ -157,11 +157,7 @@ final class JobService {
         includesDefinitions: Bool = true, onlyDependents: Bool = false,
         _ completion: @escaping ReplyHandler<KeyList>
     ) {
-        // A resumed `holdfast each` must not miss a job that still runs.
-        let asksQuorum = range.prefix.utf8.starts(with: ReservedKeyPrefixes.each.utf8)
-        self.context.requireCompleteCache(
-            "cannot list the jobs and locks", asksQuorum: asksQuorum, { completion(.failure($0)) }
-        ) {
+        self.prepareCache(for: range, { completion(.failure($0)) }) {
             let builder = self.context.documentBuilder
             var list = KeyList(keys: [])
             list.keys.reserveCapacity(min(range.limit, builder.cache.keys.count))
@@ -193,6 +189,22 @@ final class JobService {
             self.node.addHolderCommands(to: list.keys) { keys in
                 list.keys = keys
                 completion(.success(list))
+            }
+        }
+    }
+
+    private func prepareCache(
+        for range: KeyPageBounds, _ onFailure: @escaping (APIFailure) -> Void,
+        _ body: @escaping () -> Void
+    ) {
+        let summary = "cannot list the jobs and locks"
+        self.context.requireCompleteCache(summary, onFailure) {
+            // A resumed `holdfast each` must not miss a job that still runs.
+            guard range.prefix.utf8.starts(with: ReservedKeyPrefixes.each.utf8),
+                let prefix = try? Key(range.prefix)
+            else { return body() }
+            self.node.catchUp(on: .key(prefix)) { hasQuorum in
+                hasQuorum ? body() : onFailure(self.context.failure(summary, .noQuorum))
             }
         }
     }

@@ -16,8 +16,6 @@ final class QueueCacheVerifier {
         case noQuorum
     }
 
-    private static let maxConcurrentReads = 64
-
     private let node: APILoopNodeClient
     /// The callers whose check has not begun, oldest first.
     private var pending: [(queue: Key, completion: (Outcome) -> Void)] = []
@@ -47,32 +45,18 @@ final class QueueCacheVerifier {
         let callers = self.pending.filter { $0.queue == queue }
         self.pending.removeAll { $0.queue == queue }
         (self.queue, self.outcome) = (queue, .current)
-        let finish = {
-            let outcome = self.outcome
+        self.node.catchUp(on: .tasks(of: queue)) { hasQuorum in
+            let outcome = hasQuorum ? self.outcome : .noQuorum
             self.queue = nil
             self.startNext()
             for caller in callers { caller.completion(outcome) }
         }
-        self.node.request(.listUnlearnedTasks(queue)) { response in
-            guard case .keys(let keys) = response else {
-                self.outcome = .noQuorum
-                return finish()
-            }
-            self.read(Array(keys)[...]) { self.node.refresh(.basic, finish) }
-        }
     }
+}
 
-    /// Reads tasks from a quorum, which also updates the cache.
-    private func read(_ keys: ArraySlice<Key>, _ completion: @escaping () -> Void) {
-        guard !keys.isEmpty, self.outcome != .noQuorum else { return completion() }
-        let batch = keys.prefix(Self.maxConcurrentReads)
-        var remainingCount = batch.count
-        for key in batch {
-            self.node.request(.readEntry(EntryID(bucket: .tasks, key: key), within: nil)) {
-                if case .entry = $0 {} else { self.outcome = .noQuorum }
-                remainingCount -= 1
-                if remainingCount == 0 { self.read(keys.dropFirst(batch.count), completion) }
-            }
-        }
+extension RegisterID {
+    /// Returns the prefix of the registers of a queue's tasks.
+    static func tasks(of queue: Key) -> Self {
+        RegisterID(bucket: BucketName.tasks.text, key: queue.text + "/")
     }
 }

@@ -17,9 +17,9 @@ struct APIServiceContext {
     /// Fetches all records from the voters if the cache is incomplete, and then calls `body`.
     ///
     /// The argument is `false` if the fetch failed.
-    func refreshAll(asksQuorum: Bool = false, _ body: @escaping (_ isComplete: Bool) -> Void) {
+    func refreshAll(_ body: @escaping (_ isComplete: Bool) -> Void) {
         self.node.refresh {
-            guard asksQuorum || !self.node.isCacheComplete else { return body(true) }
+            guard !self.node.isCacheComplete else { return body(true) }
             self.node.request(.syncAll) { response in
                 self.node.refresh { body(response == .synced) }
             }
@@ -27,16 +27,13 @@ struct APIServiceContext {
     }
 
     /// Calls `body` once the cache has all records, or `onFailure` if it cannot be completed.
-    ///
-    /// With `asksQuorum`, the cache then also has every change that was chosen before this call.
     func requireCompleteCache(
-        _ summary: String, asksQuorum: Bool = false, _ onFailure: @escaping (APIFailure) -> Void,
-        _ body: @escaping () -> Void
+        _ summary: String, _ onFailure: @escaping (APIFailure) -> Void, _ body: @escaping () -> Void
     ) {
         self.node.refresh {
             if let failure = self.removedHostError(summary) { return onFailure(failure) }
-            guard asksQuorum || !self.node.isCacheComplete else { return body() }
-            self.refreshAll(asksQuorum: asksQuorum) { isComplete in
+            guard !self.node.isCacheComplete else { return body() }
+            self.refreshAll { isComplete in
                 isComplete ? body() : onFailure(self.incompleteCacheError(summary))
             }
         }

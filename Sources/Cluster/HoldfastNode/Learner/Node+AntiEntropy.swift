@@ -73,7 +73,7 @@ extension Node {
         let (page, majority) = (
             BallotScan.Page(ballots: ballots, isLast: isLast), configuration.majority
         )
-        self.keyScans.handleTaskPage(
+        self.keyScans.handleBallotPage(
             page, from: host, for: attempt, self.learner, configuration, &self.outbox)
         if self.antiEntropy.record(page, attempt: attempt, from: host, majority: majority) {
             self.compareBallots(majority: majority)

@@ -8,14 +8,14 @@ import HoldfastRecords
 /// includes a voter that reports its key. The result may also include keys without a chosen record.
 /// A read of such a key finds no record.
 ///
-/// A scan of a queue's tasks works in the same way, but lists only the tasks for which a voter
+/// A scan of a prefix works in the same way, but lists only the keys for which a voter
 /// reports a ballot that this host has not learned.
 struct QuorumKeyScans: Sendable {
     private struct Scan: Sendable {
         /// The client request that receives the result.
         var request: RequestID
-        /// The position just before the registers of a queue's tasks, or `nil` in a scan of keys.
-        var taskPrefix: RegisterID?
+        /// The position just before the registers to scan, or `nil` in a scan of all keys.
+        var prefix: RegisterID?
         /// The maximum time to wait for each page.
         var timeout: Duration
         var deadlineNanoseconds: Int64
@@ -26,7 +26,7 @@ struct QuorumKeyScans: Sendable {
 
         /// Returns the request for the page that follows `last`.
         func pageRequest(_ id: UInt64, after last: Key?) -> PeerMessage {
-            guard let prefix = self.taskPrefix else { return .listKeys(attempt: id, after: last) }
+            guard let prefix = self.prefix else { return .listKeys(attempt: id, after: last) }
             let register = RegisterID(bucket: prefix.bucket, key: last?.text ?? prefix.key)
             return .listBallots(attempt: id, after: register)
         }
@@ -40,13 +40,13 @@ struct QuorumKeyScans: Sendable {
     init(host: HostName) { self.host = host }
 
     mutating func start(
-        for request: RequestID, tasksOf queue: Key? = nil, within timeout: Duration,
+        for request: RequestID, prefix: RegisterID? = nil, within timeout: Duration,
         _ configuration: ClusterConfiguration, _ outbox: inout Outbox
     ) {
         let id = outbox.nextID()
         let scan = Scan(
             request: request,
-            taskPrefix: queue.map { RegisterID(bucket: BucketName.tasks.text, key: $0.text + "/") },
+            prefix: prefix,
             timeout: timeout, deadlineNanoseconds: outbox.deadline(after: timeout))
         self.scans[id] = scan
         outbox.setRetryTimer(.keyScanRetry(id), after: Self.retryInterval)
@@ -63,23 +63,23 @@ struct QuorumKeyScans: Sendable {
         }
     }
 
-    /// Adds a page of the ballots that a voter has accepted, if `id` is a scan of tasks.
-    mutating func handleTaskPage(
+    /// Adds a page of the ballots that a voter has accepted, if `id` is the scan of a prefix.
+    mutating func handleBallotPage(
         _ page: BallotScan.Page, from host: HostName, for id: UInt64, _ learner: Learner,
         _ configuration: ClusterConfiguration, _ outbox: inout Outbox
     ) {
-        guard let prefix = self.scans[id]?.taskPrefix else { return }
-        let tasks = page.ballots.prefix {
+        guard let prefix = self.scans[id]?.prefix else { return }
+        let matches = page.ballots.prefix {
             $0.register.bucket == prefix.bucket
                 && $0.register.key.utf8.starts(with: prefix.key.utf8)
         }
-        let unlearned = tasks.filter { task in
-            learner.ballot(of: task.register).map { $0 < task.ballot } ?? true
+        let unlearned = matches.filter { match in
+            learner.ballot(of: match.register).map { $0 < match.ballot } ?? true
         }
         self.handlePage(
-            tasks.compactMap { try? Key($0.register.key) },
+            matches.compactMap { try? Key($0.register.key) },
             listing: unlearned.compactMap { try? Key($0.register.key) },
-            isLast: page.isLast || tasks.count < page.ballots.count, from: host, for: id,
+            isLast: page.isLast || matches.count < page.ballots.count, from: host, for: id,
             configuration, &outbox)
     }
 

@@ -45,9 +45,9 @@ extension Node {
         case .syncAll: self.syncAll(id)
         case .listKeys:
             self.keyScans.start(for: id, within: self.requestTimeout, configuration, &self.outbox)
-        case .listUnlearnedTasks(let queue):
+        case .listUnlearned(let prefix):
             self.keyScans.start(
-                for: id, tasksOf: queue, within: self.requestTimeout, configuration, &self.outbox)
+                for: id, prefix: prefix, within: self.requestTimeout, configuration, &self.outbox)
         case .createCluster, .join, .restore: break
         case .recover(let lost, let above): self.recover(without: lost, above: above, id)
         case .backup(let backup, let last):

@@ -12,8 +12,9 @@ struct EachJobLog: Sendable {
 
     /// The prefix of the keys of all invocations with this log, which ends with a slash.
     private(set) var prefix = ""
-    /// Whether the prefix was made for this file, and not for one of which it is a copy.
-    private(set) var ownsJobs = true
+    /// The prefix of the keys of the invocations with this very file, without those with its copies.
+    var ownPrefix: String { self.prefix + self.fileID }
+    private var fileID = ""
     /// Whether an earlier invocation has used this log.
     private(set) var isReused = false
     private let path: String
@@ -36,7 +37,8 @@ struct EachJobLog: Sendable {
         }
         var status = stat()
         fstat(self.file.rawValue, &status)
-        let own = ReservedKeyPrefixes.each + String(status.st_ino, radix: 36) + "-"
+        self.fileID = String(status.st_ino, radix: 36) + "-"
+        let own = ReservedKeyPrefixes.each + self.fileID
         self.prefix = own + EachRunner.randomName() + "/"
         let size = Int(lseek(self.file.rawValue, 0, SEEK_END))
         lseek(self.file.rawValue, 0, SEEK_SET)
@@ -49,7 +51,7 @@ struct EachJobLog: Sendable {
             else { throw self.failure("it is not a job log", "pass another file to --joblog") }
             let prefix = String(header.dropFirst(Self.columns.count))
             if resumes || prefix.hasPrefix(own) {
-                (self.prefix, self.isReused, self.ownsJobs) = (prefix, true, prefix.hasPrefix(own))
+                (self.prefix, self.isReused) = (prefix, true)
                 length = header.utf8.count + 1
             }
         }

@@ -116,7 +116,7 @@ final class EachRunner: Sendable {
         self.command = command
         self.client = client
         self.log = log
-        self.name = (log?.prefix ?? ReservedKeyPrefixes.each) + Self.randomName()
+        self.name = (log?.ownPrefix ?? ReservedKeyPrefixes.each) + Self.randomName()
         self.state = Monitor(
             State(
                 window: EachWindow(retries: command.retries),
@@ -183,8 +183,10 @@ final class EachRunner: Sendable {
                 try self.client.forEachPage(
                     of: EndpointRequest(.listKeys).with(.omitDefinitions, true), prefix: log.prefix
                 ) { jobs += $0 }
-                // The original of a copied log may be in use, so its jobs are only awaited.
-                let keys = log.ownsJobs ? jobs.map(\.key).filter { !deleted.contains($0) } : []
+                // A copy or the original of this log may be in use, so its jobs are only awaited.
+                let keys = jobs.map(\.key).filter {
+                    $0.hasPrefix(log.ownPrefix) && !deleted.contains($0)
+                }
                 if !keys.isEmpty {
                     let result = try self.client.send(
                         try EndpointRequest(.deleteJobs, body: BulkJobDeletionRequest(keys: keys)))

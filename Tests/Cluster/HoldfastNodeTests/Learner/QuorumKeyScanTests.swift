@@ -47,7 +47,9 @@ struct QuorumKeyScanTests {
             _ = cluster.perform(.changeEntry(entry, .put(put), within: nil), at: host)
         }
         for task in ["q/changed", "q/known"] { put(task, at: a) }
-        #expect(cluster.perform(.listUnlearnedTasks(key("q")), at: a) == .keys([]))
+        #expect(
+            cluster.perform(.listUnlearned(RegisterID(bucket: ".tasks", key: "q/")), at: a)
+                == .keys([]))
         cluster.shouldDeliver = { envelope, _, to in
             guard to == a else { return true }
             return switch envelope.message {
@@ -57,9 +59,13 @@ struct QuorumKeyScanTests {
         }
         for task in ["p/other", "q/changed", "q/new", "q2/other"] { put(task, at: self.b) }
         let expected = NodeResponse.keys([key("q/changed"), key("q/new")])
-        #expect(cluster.perform(.listUnlearnedTasks(key("q")), at: a) == expected)
+        #expect(
+            cluster.perform(.listUnlearned(RegisterID(bucket: ".tasks", key: "q/")), at: a)
+                == expected)
         cluster.shouldDeliver = { _, from, to in from != a && to != a }
-        #expect(cluster.perform(.listUnlearnedTasks(key("q")), at: a) == .noQuorum)
+        #expect(
+            cluster.perform(.listUnlearned(RegisterID(bucket: ".tasks", key: "q/")), at: a)
+                == .noQuorum)
     }
 
     @Test("P8: A listing fails without a majority")

@@ -234,7 +234,7 @@ private struct NodeFuzzer {
         }
         let others = Self.hosts.filter { $0 != host }
         return self.random.choose([
-            .listUnlearnedTasks(key("q")),
+            .listUnlearned(RegisterID(bucket: ".tasks", key: "q/")),
             .listKeys, .syncAll, .syncClock, .backup(1, after: nil), .rebalance(isDryRun: false),
             .setVoters(1, [host]), .setVoters(3, others), .setVoters(3, []), .remove(host),
             .setReplacementDelay(.seconds(1)), .drain(host, HostRecord.Drain(until: nil)),

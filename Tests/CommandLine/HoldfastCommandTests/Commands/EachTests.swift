@@ -122,7 +122,9 @@ struct EachTests {
         #expect(
             try (1...3).map { try copy.hasSucceeded(line, number: $0) } == [true, false, false])
         #expect(throws: CommandFailure.self) { try copy.hasSucceeded([], number: 1) }
-        #expect(!log.isReused && copy.isReused && copy.prefix == log.prefix && !copy.ownsJobs)
+        #expect(
+            !log.isReused && copy.isReused && copy.prefix == log.prefix
+                && copy.ownPrefix != log.ownPrefix)
         #expect(throws: CommandFailure.self) { try EachJobLog(path + ".other", resumes: false) }
     }
 }

@@ -25,7 +25,7 @@ package struct EntryHistory: Sendable {
         case .read, .change, .listKeys, .syncAll, .createCluster, .join, .admit, .remove, .drain,
             .rekey,
             .setVoters, .setReplacementDelay,
-            .rebalance, .recover, .restore, .backup, .syncClock, .listUnlearnedTasks:
+            .rebalance, .recover, .restore, .backup, .syncClock, .listUnlearned:
             return
         case .readEntry(let target, _): (entry, operation) = (target, .get)
         case .changeEntry(let target, .put(let put), _):

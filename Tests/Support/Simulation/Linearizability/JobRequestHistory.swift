@@ -40,7 +40,7 @@ package struct JobRequestHistory: Sendable {
                 key: key, client: client, requestedAt: time, change: operationID)
         case .readEntry, .changeEntry, .listKeys, .syncAll, .createCluster, .join, .admit, .remove,
             .drain, .rekey, .setVoters, .setReplacementDelay,
-            .rebalance, .recover, .restore, .backup, .syncClock, .listUnlearnedTasks:
+            .rebalance, .recover, .restore, .backup, .syncClock, .listUnlearned:
             break
         }
     }

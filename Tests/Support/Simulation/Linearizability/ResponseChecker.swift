@@ -46,7 +46,7 @@ struct ResponseChecker: Sendable {
             .syncClock:
             break
         case .listKeys: chosenKeys = checker.chosenKeys
-        case .syncAll, .listUnlearnedTasks: break
+        case .syncAll, .listUnlearned: break
         case .readEntry(let target, _), .changeEntry(let target, _, _): register = target.register
         case .change(let target, let change):
             register = .key(target)

@@ -105,7 +105,7 @@ extension Simulation {
         case .change(let key, .schedule(let change)): "\(change) of \(key)"
         case .change(let key, .pauseQueue(let pause)): "\(pause == nil ? "resume" : "pause") \(key)"
         case .listKeys: "list the keys"
-        case .listUnlearnedTasks(let queue): "list the unlearned tasks of \(queue)"
+        case .listUnlearned(let prefix): "list the unlearned records of \(prefix)"
         case .syncAll: "learn everything"
         case .createCluster(let name): "form \(name)"
         case .join: "enter a cluster"
