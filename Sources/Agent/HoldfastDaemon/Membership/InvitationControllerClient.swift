@@ -17,6 +17,11 @@ struct InvitationControllerClient {
         case failed(APIFailure)
     }
 
+    /// The issuer of the invitations of a cluster that has no server left, which count only until it has one.
+    ///
+    /// The removed voters are then the only way back, but their earlier invitations stay revoked.
+    private static let rescueIssuer = Identifier128(high: 0, low: 1)
+
     private let context: APIServiceContext
     private var node: APILoopNodeClient { self.context.node }
 
@@ -33,6 +38,7 @@ struct InvitationControllerClient {
         self.readRevocation(summary, onFailure: completion) { revocation in
             var record = record
             (record.revocation, record.issuer) = (revocation, self.context.hostInfo.acceptor)
+            if self.node.cache.hasLostAllServers { record.issuer = Self.rescueIssuer }
             let work = ControllerOperation.createInvitation(
                 invitation.number, record, validity: duration)
             self.node.controllers.submit(work) { result in
@@ -65,10 +71,8 @@ struct InvitationControllerClient {
             }
             guard let record = InvitationRecord(found) else { return completion(.notFound) }
             self.readRevocation("cannot join", onFailure: { completion(.failed($0)) }) {
-                // If no server is left, the removed voters are the only way back.
-                let cache = self.node.cache
-                let members = cache.members.filter { !$0.isLeaving || cache.hasLostAllServers }.map(
-                    \.acceptor)
+                var members = self.node.cache.members.filter { !$0.isLeaving }.map(\.acceptor)
+                if self.node.cache.hasLostAllServers { members.append(Self.rescueIssuer) }
                 completion(.found(record, isRevoked: record.isRevoked(by: $0, members: members)))
             }
         }

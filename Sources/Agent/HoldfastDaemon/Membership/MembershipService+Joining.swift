@@ -513,16 +513,17 @@ extension MembershipService {
                 return finish(
                     .admitted(JoinGrant(configuration: configuration, members: self.cache.members)))
             }
-            // The invitation's rights may have ended since the attempt that admitted this host.
+            // Since the attempt that admitted this host, the invitation may have ended, or the old host returned.
             func finishOrAdvise(_ response: PeerJoinResponse) {
                 guard isMember, let replaced, case .refused(let refusal) = response,
-                    refusal.exitStatus == ExitStatusCode.notPermitted.rawValue
+                    let status = ExitStatusCode(rawValue: refusal.exitStatus),
+                    status != .unavailable
                 else { return finish(response) }
                 refuse(
                     "an earlier attempt admitted \(admission.host), but did not remove \(replaced), and \(refusal.reason)",
                     next:
                         "run 'holdfast remove \(shell: replaced)' on a member, then repeat this command",
-                    .notPermitted)
+                    status)
             }
             // An uninvited host learns nothing else about the cluster.
             guard let (number, record, isRevoked) = invitation else {

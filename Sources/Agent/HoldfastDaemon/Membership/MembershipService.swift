@@ -357,6 +357,12 @@ final class MembershipService {
                     self.finish(configuration.name, isCurrent: false, completion)
                 }
             }
+            if let problem = self.node.diagnosis.problems.first(where: { $0.kind == .noHosts }) {
+                let failure = APIFailure(
+                    status: 409, summary: "cannot leave", why: problem.text, next: problem.hint,
+                    exit: .notPermitted)
+                return completion(.failure(failure))
+            }
             if let refusal = self.refusal(toLeaving: configuration) {
                 return completion(.failure(self.failure(refusal, "cannot leave")))
             }
