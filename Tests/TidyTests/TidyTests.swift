@@ -329,6 +329,26 @@ struct TidyTests {
         }
     }
 
+    @Test(
+        "No stored record is decoded with try?, which would take an unreadable one for a missing one"
+    )
+    func storedRecords() throws {
+        let files = try SourceFile.all(in: "Sources")
+        let types = files.flatMap { $0.code(with: ": StoredRecord") }.compactMap {
+            $0.text.firstMatch(of: /struct (\w+):/)?.1
+        }
+        #expect(types.contains("KeyRecord"))
+        let pattern = try Regex(
+            #"try\? [\w.]*(("# + types.joined(separator: "|")
+                + #"|Self)\(bytes:|ecoder\.decode|Member\.list)"#)
+        #expect("(try? KeyRecord(bytes: value))?.token".contains(pattern))
+        for file in files {
+            for (number, line) in file.code(with: "try? ") where line.contains(pattern) {
+                Issue.record("\(file.path):\(number): use Stored")
+            }
+        }
+    }
+
     @Test("Every source file has fewer than 699 lines")
     func fileLength() throws {
         for file in try SourceFile.all(in: "Sources") {

@@ -442,8 +442,11 @@ package final class Agent: Sendable {
     }
 
     private static func clusterName(of durable: DurableAcceptorState) -> String {
-        let configuration = durable.configuration.flatMap { try? ClusterConfiguration(bytes: $0) }
-        return configuration?.name ?? "none"
+        switch Stored<ClusterConfiguration>(durable.configuration) {
+        case .present(let configuration): configuration.name
+        case .absent: "none"
+        case .unreadable: "unknown"
+        }
     }
 
     /// Records an unrecoverable failure and exits the process (D2, P13).

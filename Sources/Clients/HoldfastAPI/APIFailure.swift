@@ -38,6 +38,21 @@ extension APIFailure {
     /// The response contains a result, not an error document.
     package static let preconditionFailedStatus = 412
 
+    /// The advice for every record that a later release has written.
+    package static let unreadableHint =
+        "upgrade this host, or use one that has the newer version. To keep this version, remove the new fields there"
+
+    /// Returns the error for a request that needs a record which a later release has written.
+    package static func unreadable(_ summary: String, record name: String) -> APIFailure {
+        APIFailure(
+            status: 503, summary: summary,
+            why: "a newer version of Holdfast has written \(name), and this host cannot read it",
+            next: Self.unreadableHint, exit: .unavailable)
+    }
+
+    /// Whether other requests would fail too, because the cluster or the agent is unavailable.
+    package var isOutage: Bool { self.status == 503 && self.next != Self.unreadableHint }
+
     package static func unknownKey(_ key: Key) -> APIFailure {
         APIFailure(
             status: 404, summary: "cannot find '\(key)'",

@@ -56,8 +56,6 @@ package enum ControllerOperationResult: Equatable, Sendable {
     case sequenceHeld(last: UInt64)
     /// The request does not fit between the highest issued number and the sequence's maximum.
     case sequenceExhausted(last: UInt64, maximum: UInt64)
-    /// A newer version wrote the sequence.
-    case unreadableSequence
     /// Every attempt conflicted with a write by another host, so nothing was changed.
     case contention
     /// The node did not confirm the write.

@@ -99,6 +99,8 @@ package enum NodeResponse: Equatable, Sendable {
     case unknown
     /// The request had no effect, because no quorum responded in time.
     case noQuorum
+    /// The request had no effect, because this release cannot decode the record (P20).
+    indirect case unreadable(RegisterID)
 }
 
 /// An entry in the log of `holdfast events`.
@@ -180,6 +182,8 @@ package enum FatalNodeError: UserFacingError, Hashable {
     case twoConfigurations(UInt64)
     /// The stored configuration has a format that this release cannot decode.
     case unreadableConfiguration
+    /// This release cannot decode a record without which it cannot act safely (P20).
+    case unreadableRecord(RegisterID)
     /// Acknowledged writes were lost, and no other host has a copy.
     case lostWrites(LostWriteEvidence)
 
@@ -199,7 +203,9 @@ package enum FatalNodeError: UserFacingError, Hashable {
                 + "'guard_socket' points to another host's guard, or the data directory was "
                 + "replaced"
         case .unreadableConfiguration:
-            "the data directory was written by another version of Holdfast"
+            "the data directory was written by a newer version of Holdfast"
+        case .unreadableRecord(let register):
+            "a newer version of Holdfast has written \(register.recordName), on which all other work depends"
         case .lostWrites(let lost):
             "the data directory lost acknowledged writes (it went back from operation "
                 + "\(lost.expectedCommitNumber) to \(lost.storedCommitNumber)), and no other host has a copy"
@@ -217,13 +223,14 @@ package enum FatalNodeError: UserFacingError, Hashable {
                 + "holdfast-guard, which stops its jobs, then start the guard and the agent "
                 + "(with systemd: 'systemctl restart holdfast')"
         case .unreadableConfiguration: "run the version that wrote the directory, or a newer one"
+        case .unreadableRecord: "upgrade this host, and keep its data directory"
         }
     }
 
     package var exitStatus: ExitStatusCode {
         switch self {
         case .twoValuesAtOneBallot, .twoConfigurations: .software
-        case .clonedMachine, .foreignGuard, .unreadableConfiguration:
+        case .clonedMachine, .foreignGuard, .unreadableConfiguration, .unreadableRecord:
             .configuration
         case .lostWrites: .inputOutput
         }

@@ -3,7 +3,7 @@ package import HoldfastCore
 /// The voters and the lease duration of a cluster.
 ///
 /// Every peer message carries the version of the sender's configuration (M1).
-package struct ClusterConfiguration: Hashable, Sendable {
+package struct ClusterConfiguration: StoredRecord, Hashable, Sendable {
     /// A voting host, identified by its name and its data directory.
     package struct Voter: Hashable, Sendable {
         package var host: HostName

@@ -2,7 +2,7 @@ package import HoldfastCore
 
 /// Describes how recent and how complete a host's rows are, so that a recovery can select the
 /// newest data (R11).
-package struct ReplicaFreshnessMark: Hashable, Sendable {
+package struct ReplicaFreshnessMark: StoredRecord, Hashable, Sendable {
     /// The configuration version before which the rows include every chosen record, or 0 if the
     /// rows are a partial copy.
     package var version: UInt64

@@ -1,7 +1,7 @@
 package import HoldfastCore
 
 /// The replicated record of a host's latest session, which is either open or closed.
-package struct SessionRecord: Hashable, Sendable {
+package struct SessionRecord: StoredRecord, Hashable, Sendable {
     package enum Phase: Hashable, Sendable {
         case open(SessionHostMetadata)
         case closed(SessionCloseReason)

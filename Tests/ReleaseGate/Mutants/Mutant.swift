@@ -260,6 +260,17 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     /// A prospective voter reports that it is ready although its disk completes no writes.
     case m14DiskIsTested
 
+    /// A read of an unreadable key answers that the key does not exist.
+    case p20AnswerNamesRecord
+    /// The learner ignores an unreadable record.
+    case p20UnreadableIsLearned
+    /// A change that was already proposed is refused because the record has become unreadable.
+    case p20ProposedChangeIsUnknown
+    /// An entry with an unreadable task counts as an entry without a task.
+    case p20TaskIsChecked
+    /// A controller takes an unreadable value for none, and replaces it.
+    case p20ValueIsChecked
+
     /// A tombstone is collected although it is not known to be chosen at its stored ballot.
     case x1ChosenAtThatBallot
     /// A record that stores a presented fencing token is collected as a tombstone.

@@ -201,7 +201,7 @@ package final class SingleHostCluster: Sendable {
     }()
 
     static let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
-    private static let acceptor = Identifier128(high: 1, low: 1)
+    static let acceptor = Identifier128(high: 1, low: 1)
 
     /// Returns the API services for a host that has no peers.
     package static func services(of client: APILoopNodeClient) -> APIServices {

@@ -1,9 +1,10 @@
 internal import Glibc
 package import HoldfastAPI
-internal import HoldfastCore
+package import HoldfastCore
 package import HoldfastDaemon
 package import HoldfastServer
 package import HoldfastSpec
+internal import HoldfastStorage
 internal import NIOCore
 internal import NIOPosix
 internal import Synchronization
@@ -116,6 +117,22 @@ package final class TestServer: Sendable {
         self.stopAgent()
         try meanwhile()
         try self.start(cluster: nil)
+    }
+
+    /// Restarts the agent on a store in which `change` has rewritten each record.
+    package func restart(rewriting change: (RegisterID, [UInt8]) throws -> [UInt8]) throws {
+        try self.restart {
+            let store = try AcceptorStore(
+                directory: self.dataDirectory + "/data", host: HostName("h1"),
+                freshIdentity: SingleHostCluster.acceptor)
+            try store.commit(
+                store.load().registers.map {
+                    .accepted(
+                        $0.key,
+                        .init(ballot: $0.value.ballot, value: try change($0.key, $0.value.value)))
+                },
+                commitNumber: store.commitNumber + 1)
+        }
     }
 
     /// Keeps the node from handling commands while `body` runs.

@@ -1,3 +1,4 @@
+import HoldfastAPI
 import HoldfastAddresses
 import HoldfastControllers
 import HoldfastCore
@@ -82,6 +83,9 @@ final class FloatingAddressController {
         self.node.request(
             .changeEntry(EntryID(bucket: .addresses, key: name), .put(put), within: nil)
         ) { response in
+            if case .unreadable(let register) = response {
+                return fail(APIFailure.unreadable("", register).why, isTransient: true)
+            }
             guard case .entry(let record, _) = response else {
                 return fail("the cluster did not confirm that it is free", isTransient: true)
             }

@@ -22,7 +22,10 @@ final class AlertService {
     /// Registers the handlers for alerts and silences.
     func register(with router: Router) {
         router.handle(.listAlerts) { request in
-            self.context.requireCompleteCache("cannot list the alerts", { request.fail($0) }) {
+            self.context.requireCompleteCache(
+                "cannot list the alerts", reading: .allKeys, .all(in: .alerts), .all(in: .silences),
+                .all(in: .hostProblems), onFailure: { request.fail($0) }
+            ) {
                 request.charged { request.reply(.success(self.list())) }
             }
         }
@@ -109,7 +112,7 @@ final class AlertService {
         self.node.request(.readEntry(EntryID(bucket: .silences, key: key), within: nil)) {
             guard case .entry(let record, _) = $0 else {
                 let summary = "cannot read the silence of '\(key)'"
-                return completion(.failure(self.context.failure(summary, .noQuorum)))
+                return completion(.failure(self.context.readFailure(summary, $0)))
             }
             let silence = record?.decodeValue(AlertSilence.self)
             completion(.success(Self.describe(silence, of: key, at: self.now)))
@@ -190,7 +193,7 @@ final class AlertService {
         }
         self.node.request(.read(owner)) { response in
             guard case .chosen(let record) = response else {
-                return onFailure(self.context.failure(summary, .noQuorum))
+                return onFailure(self.context.readFailure(summary, response))
             }
             if let job = record?.job { return body(job.spec) }
             if let lock = record?.lock { return onFailure(.isLock(summary, owner, lock)) }

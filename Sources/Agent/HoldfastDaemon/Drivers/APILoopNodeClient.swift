@@ -133,6 +133,15 @@ package final class APILoopNodeClient {
     ///
     /// `completion` is called once on the API loop, never before this method returns.
     package func request(_ request: NodeRequest, _ completion: @escaping (NodeResponse) -> Void) {
+        var (request, completion) = (request, completion)
+        if let entry = request.internalEntry {
+            completion = { [completion] in completion($0.checkingValue(of: entry)) }
+            // P20: the node would overwrite a value that it does not decode itself.
+            if case .changeEntry = request, self.cache.unreadable.contains(entry.register) {
+                request = .readEntry(entry, within: nil)
+                completion = { [completion] _ in completion(.unreadable(entry.register)) }
+            }
+        }
         self.lastRequestID += 1
         self.responseHandlers[self.lastRequestID] = completion
         self.send(.requested(self.lastRequestID, request))
@@ -297,6 +306,7 @@ package final class APILoopNodeClient {
                 && self.addresses?.isConnected(lost.host) == true
         }.map(\.host)
         diagnosis.hostsRefusingKey = health.hostsRefusingKey.filter(self.cache.hosts.contains)
+        diagnosis.unreadableRecords = self.cache.unreadable
         diagnosis.stuckKeys = health.stuckKeys
         diagnosis.rejectedConfiguration = self.rejectedConfiguration
         diagnosis.stalledDirectory = self.stalledDirectory
@@ -354,6 +364,8 @@ package final class APILoopNodeClient {
                 self.counters.recordRun(
                     of: key, before: before, now.record, self.cache.calendars[key])
                 for handler in self.onKeyChange { handler(key, before, now.record) }
+            case .unreadable(let register):
+                if EntryID(register)?.bucket.isInternal == false { self.onMissedChanges?() }
             case .session, .host, .nextConfiguration: break
             }
         case .collected(let registers): self.cache.remove(registers)

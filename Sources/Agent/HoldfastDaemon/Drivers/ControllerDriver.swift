@@ -66,7 +66,10 @@ final class ControllerDriver {
             guard case .entry(let record, _) = response else { return completion(response, []) }
             completion(response, self.manager.runs(of: key, stored: record))
         }
-        guard !stale || !self.node.isCacheComplete else {
+        guard
+            !stale || !self.node.isCacheComplete
+                || self.node.cache.unreadable.contains(entry.register)
+        else {
             return found(.entry(self.node.cache.entries[entry]?.record, nil))
         }
         self.node.request(.readEntry(entry, within: nil), found)

@@ -169,7 +169,8 @@ final class StoreDriver: Sendable {
                     failureCount += 1
                     continue
                 }
-                guard let head = response.head, let owner = try? StoreHead(bytes: head),
+                guard !Stored<StoreHead>(response.head).isUnreadable else { break }
+                guard let head = response.head, case .present(let owner) = Stored<StoreHead>(head),
                     [cluster.cluster, cluster.origin?.cluster].contains(owner.cluster)
                 else { return promise.succeed(true) }
                 guard owner.voter.host == host else { break }

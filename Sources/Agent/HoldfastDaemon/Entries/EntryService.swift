@@ -50,6 +50,10 @@ final class EntryService {
         _ completion: @escaping ReplyHandler<EntryDocument>
     ) {
         if stale {
+            if let failure = self.context.unreadableError("cannot read '\(entry)'", entry.register)
+            {
+                return completion(.failure(failure))
+            }
             let cached = self.node.cache.entries[entry]?.record
             guard cached == nil, !self.node.isCacheComplete else {
                 return completion(self.readResult(entry, cached, basis: .cached))
@@ -67,7 +71,8 @@ final class EntryService {
             switch response {
             case .entry(let record, _):
                 completion(self.readResult(entry, record, basis: .consistent))
-            case .chosen, .refused, .keys, .synced, .membership, .backup, .unknown, .noQuorum:
+            case .chosen, .refused, .keys, .synced, .membership, .backup, .unreadable, .unknown,
+                .noQuorum:
                 completion(
                     .failure(
                         self.context.failure(
@@ -123,9 +128,22 @@ final class EntryService {
         }
     }
 
+    /// The entries of user buckets that a later release has written (P20).
+    private var unreadableEntries: [EntryID] {
+        self.node.cache.unreadable.all.compactMap { EntryID($0) }.filter { !$0.bucket.isInternal }
+    }
+
+    /// Returns an error if a watch would show an unreadable entry as absent.
+    func failure(toWatch selection: EntryWatchFilter) -> APIFailure? {
+        self.unreadableEntries.first(where: selection.contains).map {
+            .unreadable("cannot watch for changes", $0.register)
+        }
+    }
+
     func buckets(_ completion: @escaping ReplyHandler<BucketList>) {
         self.context.requireCompleteCache("cannot list the buckets", { completion(.failure($0)) }) {
             var counts: [BucketName: Int] = [:]
+            for entry in self.unreadableEntries { counts[entry.bucket, default: 0] += 1 }
             for (entry, _) in self.liveEntries { counts[entry.bucket, default: 0] += 1 }
             let buckets = counts.sorted { $0.key < $1.key }.map {
                 BucketList.Bucket(bucket: $0.key.text, entries: $0.value)
@@ -139,7 +157,8 @@ final class EntryService {
         _ completion: @escaping ReplyHandler<EntryList>
     ) {
         self.context.requireCompleteCache(
-            "cannot list bucket '\(bucket)'", { completion(.failure($0)) }
+            "cannot list bucket '\(bucket)'", reading: .all(in: bucket, prefix: range.prefix),
+            onFailure: { completion(.failure($0)) }
         ) {
             completion(self.list(in: bucket, range))
         }
@@ -221,7 +240,8 @@ final class EntryService {
             }
             return .success(
                 EntryWriteOutcome(refusal: refusal.flatMap(Self.refusal), entry: document))
-        case .entry, .chosen, .refused, .keys, .synced, .membership, .backup, .unknown, .noQuorum:
+        case .entry, .chosen, .refused, .keys, .synced, .membership, .backup, .unreadable, .unknown,
+            .noQuorum:
             return .failure(
                 self.context.failure(
                     "cannot \(verb) '\(entry)'", response, checkWith: entry.inspectionCommand))
@@ -434,6 +454,7 @@ final class EntryService {
         )
         self.context.requireCompleteCache("cannot watch for changes", { subscriber(.ended($0)) }) {
             guard !isCancelled else { return }
+            if let failure = self.failure(toWatch: selection) { return subscriber(.ended(failure)) }
             stopSubscription = self.node.subscribeToAll()
             stopWatch = self.watchCache(
                 selection, since: since, reportsState: reportsState, subscriber)

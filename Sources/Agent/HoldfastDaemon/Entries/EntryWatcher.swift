@@ -54,7 +54,8 @@ final class EntryWatcher {
         guard self.reportsState, self.unsubscribe != nil else { return nil }
         return EntryEventDocument(
             index: self.service.index(self.service.log.lastNumber),
-            kind: self.service.isCutOff ? .stale : .current)
+            kind: self.service.isCutOff || self.service.failure(toWatch: self.selection) != nil
+                ? .stale : .current)
     }
 
     func reportState() {
@@ -63,6 +64,9 @@ final class EntryWatcher {
 
     private func skip() {
         self.unsubscribe.take()?()
+        if let failure = self.service.failure(toWatch: self.selection) {
+            return self.subscriber(.ended(failure))
+        }
         self.catchUp(EntryWatchReplay(afterGapIn: self.service, self.selection))
     }
 

@@ -62,7 +62,7 @@ extension Auditor {
             self.record(AuditRecord(action, key: key, .done, category: category))
         case .unknown:
             self.record(AuditRecord(action, key: key, .unknown, category: category))
-        case .refused, .entry, .noQuorum, .keys, .synced, .membership, .backup:
+        case .refused, .entry, .noQuorum, .keys, .synced, .membership, .backup, .unreadable:
             break
         }
     }

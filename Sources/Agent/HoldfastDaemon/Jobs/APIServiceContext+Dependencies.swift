@@ -33,18 +33,17 @@ extension APIServiceContext {
                     cancelBody = body()
                 }
             }
-            var (remaining, unreadKey) = (keys.count, Key?.none)
+            var (remaining, failure) = (keys.count, APIFailure?.none)
             for key in keys {
                 self.node.request(.read(key)) { response in
                     if case .chosen(let record) = response {
                         graph.resolve(key, as: record?.job.map { .init($0.spec) } ?? .missing)
                     } else {
-                        unreadKey = key
+                        failure = self.readFailure("cannot check the dependency '\(key)'", response)
                     }
                     remaining -= 1
                     guard remaining == 0 else { return }
-                    guard let unreadKey else { return advance() }
-                    onFailure(self.failure("cannot check the dependency '\(unreadKey)'", .noQuorum))
+                    if let failure { onFailure(failure) } else { advance() }
                 }
             }
         }
@@ -107,7 +106,7 @@ extension APIFailure {
             case .awaitsTick, .tickInProgress, .tickFailed:
                 "run 'holdfast run-now \(shell: obstacle.key) --wait' first"
             case .missing: "define \(key), or remove it from 'depends_on'"
-            case .notReady, .notFinished, .notStarted, .failed:
+            case .notReady, .notFinished, .notStarted, .failed, .unreadable:
                 "see 'holdfast show \(shell: obstacle.key)'"
             }
         self.init(

@@ -53,7 +53,7 @@ final class BulkJobDeletionOperation {
             self.result.add(BulkJobDeletionResult(unknownKeys: [key.text]))
         case .failure(let failure):
             self.result.failures.append(.init(key: key.text, error: failure.document))
-            if failure.status == 503 { self.hasLostQuorum = true }
+            if failure.isOutage { self.hasLostQuorum = true }
         }
     }
 

@@ -167,18 +167,23 @@ final class JobService {
             for key in keys {
                 guard range.contains(key) else { break }
                 // `get` and `apply --prune` find the cluster alerts in this list.
-                guard let record = builder.cache.keys[key]?.record,
-                    record.isListed(key)
-                        || record.isInUse && (listsDeliveries || key == ClusterAlerts.key),
-                    !onlyDependents || record.job?.spec.dependencies.isEmpty == false
-                else {
-                    continue
+                let record = builder.cache.keys[key]?.record
+                let isListed = record.map {
+                    ($0.isListed(key)
+                        || $0.isInUse && (listsDeliveries || key == ClusterAlerts.key))
+                        && (!onlyDependents || $0.job?.spec.dependencies.isEmpty == false)
                 }
+                // An unreadable record may match any filter.
+                guard isListed ?? builder.cache.unreadable.contains(.key(key)) else { continue }
                 guard list.keys.count < range.limit, count < Self.maxKeysPerPage else {
                     list.next = last?.text
                     break
                 }
                 (count, last) = (count + 1, key)
+                guard let record else {
+                    list.keys.append(KeyDocument(unreadable: key.text))
+                    continue
+                }
                 let document = builder.describe(
                     key, record, basis: .cached, withJob: includesDefinitions)
                 guard states.isEmpty || states.contains(document.state) else {
@@ -240,8 +245,8 @@ final class JobService {
             switch outcome {
             case .declared(let rows): completion(.success(ApplyResult(results: rows)))
             // No change was proposed, so none can take effect later.
-            case .failed:
-                completion(.failure(self.context.failure("cannot apply \(subject)", .noQuorum)))
+            case .failed(let response):
+                completion(.failure(self.context.readFailure("cannot apply \(subject)", response)))
             case .locked(let locks):
                 completion(.failure(Self.lockConflictError("cannot apply \(subject)", locks)))
             }
@@ -417,7 +422,7 @@ final class JobService {
         } else {
             self.node.request(.read(key)) { response in
                 if case .chosen(let record) = response { return delete(over: record) }
-                completion(.failure(self.context.failure("cannot delete '\(key)'", .noQuorum)))
+                completion(.failure(self.context.readFailure("cannot delete '\(key)'", response)))
             }
         }
         return completion.cancel
@@ -536,7 +541,8 @@ final class JobService {
             completion(.failure(self.context.unknownKey(key)))
         case .refused(.locked, let record), .refused(.unknownKey, let record):
             completion(.failure(.isLock("cannot \(verb) '\(key)'", key, record?.lock)))
-        case .refused, .unknown, .noQuorum, .entry, .keys, .synced, .membership, .backup:
+        case .refused, .unknown, .noQuorum, .entry, .keys, .synced, .membership, .backup,
+            .unreadable:
             completion(.failure(self.context.failure("cannot \(verb) '\(key)'", response)))
         }
     }

@@ -46,13 +46,19 @@ struct JobUpdater {
             return completion(.refused(isDeleted ? .unknownKey : .conflict, record), record?.job)
         }
         let stored = spec?.applied(over: record?.job)
+        func fail() {
+            let revisions = Self.entry(key).register
+            completion(
+                self.node.cache.unreadable.contains(revisions) ? .unreadable(revisions) : .noQuorum,
+                record?.job)
+        }
         self.prepare(key, record, for: stored) { floor in
             // The revision was not saved, so replacing it would lose it.
-            guard let floor else { return completion(.noQuorum, record?.job) }
+            guard let floor else { return fail() }
             // A deleted job starts afresh, unless `undo` restores it.
             let mayRestore = record?.job != nil || options.expectedRevision != nil
             self.checkCompletion(of: key, mayRestore ? stored : nil, over: record) { isComplete in
-                guard let isComplete else { return completion(.noQuorum, record?.job) }
+                guard let isComplete else { return fail() }
                 var update = JobUpdate(stored, set: options.set, replacing: current, above: floor)
                 update.isComplete = isComplete
                 self.node.request(.change(key, .update(update))) { response in
@@ -143,7 +149,8 @@ struct JobUpdater {
             self.save(last, of: key, successor: spec) { completion($0 ? last.number : nil) }
         }
         // A key without a record was not deleted recently, so the cache has its revisions.
-        guard record != nil || !self.node.isCacheComplete else {
+        guard record != nil || !self.node.isCacheComplete || !self.node.cache.unreadable.isEmpty
+        else {
             return resume(self.node.cache.entries[Self.entry(key)]?.record)
         }
         self.node.request(.readEntry(Self.entry(key), within: nil)) { response in

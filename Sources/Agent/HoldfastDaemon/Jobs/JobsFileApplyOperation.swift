@@ -21,7 +21,7 @@ final class JobsFileApplyOperation {
         /// No job was changed, because these keys are locks.
         case locked([(Key, LockState)])
         /// No job was changed, because a key could not be read or no change could be proposed.
-        case failed
+        case failed(NodeResponse)
     }
 
     private static let maxDependencyDepth = 64
@@ -35,7 +35,7 @@ final class JobsFileApplyOperation {
     private var locked: [(index: Int, lock: LockState)] = []
     /// The record of each job that the quorum read found, until the job is applied.
     private var records: [Int: KeyRecord] = [:]
-    private var hasReadFailed = false
+    private var failedRead: NodeResponse?
     private var isCancelled = false
     /// The job that each change with an unknown outcome would have replaced.
     private var unconfirmed: [Int: JobDefinition?] = [:]
@@ -76,13 +76,13 @@ final class JobsFileApplyOperation {
 
     private func checkKey(_ index: Int, then done: @escaping () -> Void) {
         // No job will be applied, so the remaining keys need not be read.
-        guard !self.hasReadFailed, !self.isCancelled else { return done() }
+        guard self.failedRead == nil, !self.isCancelled else { return done() }
         self.node.request(.read(self.jobs[index].0)) { response in
             if case .chosen(let record) = response {
                 self.records[index] = record
                 if let lock = record?.lock { self.locked.append((index, lock)) }
             } else {
-                self.hasReadFailed = true
+                self.failedRead = response
             }
             done()
         }
@@ -90,7 +90,7 @@ final class JobsFileApplyOperation {
 
     private func didCheckKeys() {
         guard !self.isCancelled else { return }
-        if self.hasReadFailed { return self.finish(.failed) }
+        if let response = self.failedRead { return self.finish(.failed(response)) }
         guard self.locked.isEmpty else {
             let locked = self.locked.sorted { $0.index < $1.index }
             return self.finish(.locked(locked.map { (self.jobs[$0.index].0, $0.lock) }))
@@ -212,7 +212,7 @@ final class JobsFileApplyOperation {
         guard !self.isCancelled else { return }
         let rows = self.rows.compactMap { $0 }
         let isNothingDone = !rows.isEmpty && self.unproposedCount == rows.count
-        self.finish(isNothingDone ? .failed : .declared(rows))
+        self.finish(isNothingDone ? .failed(.noQuorum) : .declared(rows))
     }
 
     private static func row(
@@ -257,6 +257,10 @@ final class JobsFileApplyOperation {
             ApplyResult.JobResult(
                 key: key.text, outcome: .unknown,
                 error: "not confirmed by a quorum in time; the change may still take effect")
+        case .unreadable(let register):
+            ApplyResult.JobResult(
+                key: key.text, outcome: .failed,
+                error: APIFailure.unreadable("not applied", register).description)
         case .noQuorum:
             ApplyResult.JobResult(
                 key: key.text, outcome: .failed, error: "no quorum; nothing was changed")

@@ -81,7 +81,13 @@ final class KeyStateWaiters {
     private func endWait(_ id: UInt64) {
         guard let waiter = self.waiters.removeValue(forKey: id) else { return }
         waiter.cancel()
-        self.node.refresh { waiter.completion(.success(self.currentDocument(waiter.key))) }
+        self.node.refresh { self.complete(waiter, self.currentDocument(waiter.key)) }
+    }
+
+    private func complete(_ waiter: Waiter, _ document: KeyDocument) {
+        let failure = self.context.unreadableError(
+            "cannot wait for '\(waiter.key)'", .key(waiter.key))
+        waiter.completion(failure.map { .failure($0) } ?? .success(document))
     }
 
     private func currentDocument(_ key: Key) -> KeyDocument {
@@ -104,6 +110,6 @@ final class KeyStateWaiters {
         guard let waiter = self.waiters[id], waiter.isDone(document) else { return }
         self.waiters[id] = nil
         waiter.cancel()
-        waiter.completion(.success(document))
+        self.complete(waiter, document)
     }
 }

@@ -159,10 +159,8 @@ extension LockService {
                 404, "no lock is held with this id", "request the lock again without an id",
                 .inputOutput)
         case .unsupportedFormat:
-            return fail(
-                503, "the lock's record was written by a newer version of holdfastd",
-                "upgrade this host",
-                .unavailable)
+            let failure = APIFailure.unreadable("", record: "the lock's record")
+            return fail(failure.status, failure.why, failure.next, failure.exitStatus)
         }
     }
 }

@@ -39,7 +39,8 @@ final class DeletedJobLogCleaner {
             // Without a quorum or a cluster, the cache may lack jobs that exist.
             guard isComplete, node.cache.health.status.quorum.isAvailable else { return }
             let (jobs, logs) = (
-                node.cache.keys.compactMap { $1.record.job == nil ? nil : $0 }, node.logs
+                node.cache.keys.compactMap { $1.record.job == nil ? nil : $0 }
+                    + node.cache.unreadable.all.compactMap(\.jobKey), node.logs
             )
             self.nextCleanup = node.loop.now + .hours(1)
             logs.loop.submit {

@@ -97,7 +97,7 @@ struct InvitationControllerClient {
     ) {
         self.node.request(.readEntry(.revocation, within: nil)) { response in
             guard case .entry(let found, _) = response else {
-                return onFailure(self.context.failure(summary, .noQuorum))
+                return onFailure(self.context.readFailure(summary, response))
             }
             body(found?.value ?? [])
         }

@@ -98,6 +98,7 @@ enum MembershipFormatter {
                 "\(cluster) already has a host named \(host), with a different data directory",
                 next: "if that host is permanently lost, add --in-place-of \(host). Otherwise, "
                     + "give this host another name", .configuration)
+        case .unreadableRecord(let register): return .unreadable(summary, register)
         case .outdatedRelease(let host):
             return refused(
                 "\(host) runs an older version of Holdfast",

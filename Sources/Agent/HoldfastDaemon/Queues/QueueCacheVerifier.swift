@@ -46,17 +46,13 @@ final class QueueCacheVerifier {
         self.pending.removeAll { $0.queue == queue }
         (self.queue, self.outcome) = (queue, .current)
         self.node.catchUp(on: .tasks(of: queue)) { hasQuorum in
+            if self.node.cache.firstUnreadable(under: .tasks(of: queue)) != nil {
+                self.outcome = .changed
+            }
             let outcome = hasQuorum ? self.outcome : .noQuorum
             self.queue = nil
             self.startNext()
             for caller in callers { caller.completion(outcome) }
         }
-    }
-}
-
-extension RegisterID {
-    /// Returns the prefix of the registers of a queue's tasks.
-    static func tasks(of queue: Key) -> Self {
-        RegisterID(bucket: BucketName.tasks.text, key: queue.text + "/")
     }
 }

@@ -42,7 +42,8 @@ extension QueueService {
             for name in names {
                 let summary = "cannot add a task to '\(name.queue)'"
                 guard case .entry(let entry, _)? = responses[name] else {
-                    return completion(.failure(self.context.failure(summary, .noQuorum)))
+                    return completion(
+                        .failure(self.context.readFailure(summary, responses[name] ?? .noQuorum)))
                 }
                 guard let found = TaskDependency.on(name.id, entry) else {
                     let failure = APIFailure(
@@ -75,6 +76,11 @@ extension QueueService {
         return switch blocker {
         case .failed(let id): "task '\(id)' has failed"
         case .held(let id): "task '\(id)' is held"
+        case .missing(let id)
+        where QueuedTaskID(id, in: queue).map({
+            self.node.cache.unreadable.contains($0.entry.register)
+        }) == true:
+            "only a newer version of Holdfast can read task '\(id)'"
         case .missing(let id): "task '\(id)' no longer exists"
         case .cycle(let id): "task '\(id)' depends on itself"
         case nil: nil

@@ -13,11 +13,16 @@ extension QueueService {
 
     /// Returns whether the cache has the definition or any task of a queue.
     func isKnown(_ queue: Key) -> Bool {
-        self.node.cache.queueKeys.contains(queue) || self.node.cache.tasks[queue] != nil
+        self.node.cache.queueKeys.contains(queue)
+            || self.node.cache.tasks[queue] != nil
+                && !self.node.cache.unreadable.contains(.key(queue))
     }
 
     /// Returns the error for a name that is not a queue, with a spelling suggestion.
     func unknownQueue(_ queue: Key, isAdding: Bool = false) -> APIFailure {
+        if let failure = self.context.unreadableError("cannot read queue '\(queue)'", .key(queue)) {
+            return failure
+        }
         let names = self.node.cache.queueKeys.sorted().prefix(Self.maxSuggestionCandidates)
         let nearest = SpellingSuggestion.nearest(to: queue.text, among: names.map(\.text))
         let isTaken = self.node.cache.keys[queue]?.record.isInUse == true
@@ -49,7 +54,9 @@ extension QueueService {
         func respond() { reply(.success(self.context.documentBuilder.queue(queue))) }
         func failWithoutQuorum() { reply(.failure(self.context.failure(summary, .noQuorum))) }
         func check() {
-            self.context.requireCompleteCache(summary, { reply(.failure($0)) }) {
+            self.context.requireCompleteCache(
+                summary, reading: .tasks(of: queue), onFailure: { reply(.failure($0)) }
+            ) {
                 guard self.isKnown(queue) else { return reply(.failure(self.unknownQueue(queue))) }
                 guard let deadline, !reply.isCancelled else { return respond() }
                 guard isIdle() else {
@@ -70,7 +77,11 @@ extension QueueService {
         }
         // Without the quorum read, an isolated host would report outdated counts.
         self.node.request(.read(queue)) {
-            if case .chosen = $0 { check() } else { failWithoutQuorum() }
+            if case .chosen = $0 {
+                check()
+            } else {
+                reply(.failure(self.context.readFailure(summary, $0)))
+            }
         }
     }
 
@@ -80,7 +91,8 @@ extension QueueService {
         _ body: @escaping () -> Void
     ) {
         let summary = "cannot delete queue '\(queue)'"
-        self.context.requireCompleteCache(summary, onFailure) {
+        self.context.requireCompleteCache(summary, reading: .tasks(of: queue), onFailure: onFailure)
+        {
             self.verifier.verify(queue) { outcome in
                 let isDone = self.node.cache.tasks[queue]?.isDone != false
                 switch outcome {

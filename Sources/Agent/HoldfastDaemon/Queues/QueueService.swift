@@ -35,7 +35,10 @@ final class QueueService {
     // MARK: Listing
 
     func queues(_ completion: @escaping ReplyHandler<QueueList>) {
-        self.context.requireCompleteCache("cannot list the queues", { completion(.failure($0)) }) {
+        self.context.requireCompleteCache(
+            "cannot list the queues", reading: .allKeys, .all(in: .tasks),
+            onFailure: { completion(.failure($0)) }
+        ) {
             let names = self.node.cache.queueKeys.union(self.node.cache.tasks.keys)
             let builder = self.context.documentBuilder
             completion(.success(QueueList(queues: names.sorted().map { builder.queue($0) })))
@@ -47,7 +50,8 @@ final class QueueService {
         _ completion: @escaping ReplyHandler<TaskList>
     ) {
         self.context.requireCompleteCache(
-            "cannot list the tasks of '\(queue)'", { completion(.failure($0)) }
+            "cannot list the tasks of '\(queue)'", reading: .tasks(of: queue),
+            onFailure: { completion(.failure($0)) }
         ) {
             guard self.isKnown(queue) else { return completion(.failure(self.unknownQueue(queue))) }
             let entryRange = KeyPageBounds(
@@ -239,10 +243,12 @@ final class QueueService {
         self.node.request(.read(queue)) { response in
             let summary = "cannot add a task to '\(queue)'"
             guard case .chosen(let record) = response else {
-                return onFailure(self.context.failure(summary, .noQuorum))
+                return onFailure(self.context.readFailure(summary, response))
             }
             if let spec = record?.queueSpec { return body(spec, false) }
-            self.context.requireCompleteCache(summary, onFailure) {
+            self.context.requireCompleteCache(
+                summary, reading: .tasks(of: queue), onFailure: onFailure
+            ) {
                 self.createQueue(queue, as: role, auditor, onFailure, body)
             }
         }
@@ -285,7 +291,7 @@ final class QueueService {
                     if case .chosen(let record) = $0, let found = record?.queueSpec {
                         return body(found, false)
                     }
-                    onFailure(self.context.failure("cannot add a task to '\(queue)'", .noQuorum))
+                    onFailure(self.context.readFailure("cannot add a task to '\(queue)'", $0))
                 }
             }
         }

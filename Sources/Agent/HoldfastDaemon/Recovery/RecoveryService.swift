@@ -39,6 +39,12 @@ final class RecoveryService {
             if let refusal = self.cache.health.refusal {
                 return completion(.failure(self.failure(refusal, Self.recoverFailureSummary)))
             }
+            if let register = self.cache.health.recovery?.unreadableRegister {
+                return completion(
+                    .failure(
+                        .unreadable(
+                            Self.recoverFailureSummary, register, isNamed: register.jobKey != nil)))
+            }
             let clock = self.cache.health.at.wall
             do throws(RecoveryCounterBase.ClockError) {
                 _ = try self.cache.health.recovery?.base(clock: clock, above: above)
@@ -218,7 +224,7 @@ final class RecoveryService {
         var result: [RegisterRow] = []
         result.reserveCapacity(rows.count)
         for row in rows {
-            guard row.register.isBackedUp, Self.isReadable(row.register, row.value) else {
+            guard row.register.isBackedUp, row.register.isReadable(row.value) else {
                 throw BackupReadError(
                     .invalidRecord("\(row.register)"), at: self.reader?.byteCount ?? 0)
             }
@@ -229,19 +235,6 @@ final class RecoveryService {
                     accepted: Accepted(ballot: ballot, value: row.value)))
         }
         return result
-    }
-
-    static func isReadable(_ register: RegisterID, _ value: [UInt8]) -> Bool {
-        do {
-            switch register.bucket {
-            case RegisterID.keyBucket: _ = try KeyRecord(bytes: value)
-            case RegisterID.sessionBucket: _ = try SessionRecord(bytes: value)
-            default: _ = try EntryRecord(bytes: value)
-            }
-            return true
-        } catch {
-            return false
-        }
     }
 
     private static let outOfOrderError = APIFailure(
@@ -402,7 +395,8 @@ final class RecoveryService {
             case .membership(.done), .membership(.restored): body(nil)
             case .membership(.refused(let refusal)):
                 body(self.failure(refusal, summary, creating: request.newClusterName))
-            case .chosen, .refused, .entry, .keys, .synced, .backup, .membership, .unknown,
+            case .chosen, .refused, .entry, .keys, .synced, .backup, .unreadable, .membership,
+                .unknown,
                 .noQuorum:
                 body(self.context.failure(summary, response, checkWith: "holdfast status"))
             }

@@ -69,13 +69,15 @@ final class StoreRestoreOperation {
                     next: "let the restore of the store finish, or repeat it into an empty one",
                     .badData)
             }
-            let all = try? page.rows.map(RegisterRow.init)
-            for row in all ?? [] { self.findVoter(in: row) }
-            guard let rows = all?.filter(\.register.isBackedUp),
-                rows.allSatisfy({ RecoveryService.isReadable($0.register, $0.accepted.value) })
-            else {
+            guard let all = try? page.rows.map(RegisterRow.init) else {
                 return self.refuse(
                     "a row has an unknown format", next: "upgrade this host", .badData)
+            }
+            for row in all { self.findVoter(in: row) }
+            let rows = all.filter(\.register.isBackedUp)
+            if let row = all.first(where: { !$0.register.isReadable($0.accepted.value) }) {
+                let failure = APIFailure.unreadable(Self.failureSummary, row.register)
+                return self.refuse(failure.why, next: failure.next, .badData)
             }
             for row in rows { self.add(row) }
             consume(rows) {
@@ -94,11 +96,14 @@ final class StoreRestoreOperation {
 
     private func findVoter(in row: RegisterRow) {
         guard let voter = self.head?.voter.host else { return }
-        if row.register == .host(voter), let record = try? HostRecord(bytes: row.accepted.value) {
+        if row.register == .host(voter),
+            case .present(let record) = Stored<HostRecord>(row.accepted.value)
+        {
             self.voterRecord = record
             self.voterAddresses.insert(record.address)
         } else if row.register == .session(of: voter),
-            let details = (try? SessionRecord(bytes: row.accepted.value))?.details
+            case .present(let record) = Stored<SessionRecord>(row.accepted.value),
+            let details = record.details
         {
             self.voterAddresses.insert(details.address)
         }
@@ -131,7 +136,8 @@ final class StoreRestoreOperation {
         _ = self.holds.apply(to: row.register, value: row.accepted.value)
         self.newestTime = max(self.newestTime, row.recordedTime ?? self.newestTime)
         guard row.register.bucket == RegisterID.sessionBucket,
-            let lease = (try? SessionRecord(bytes: row.accepted.value))?.details?.leaseDuration
+            case .present(let record) = Stored<SessionRecord>(row.accepted.value),
+            let lease = record.details?.leaseDuration
         else { return }
         self.longestLease = max(self.longestLease, lease)
     }
@@ -181,7 +187,7 @@ final class StoreRestoreOperation {
                     next: "check the cluster's name, and 'engine' in the host configuration",
                     .configuration)
             }
-            guard let head = try? StoreHead(bytes: bytes) else {
+            guard case .present(let head) = Stored<StoreHead>(bytes) else {
                 return self.refuse(
                     "the data has an unknown format", next: "upgrade this host", .badData)
             }

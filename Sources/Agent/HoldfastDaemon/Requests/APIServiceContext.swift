@@ -39,6 +39,27 @@ struct APIServiceContext {
         }
     }
 
+    /// Like `requireCompleteCache`, for an answer that would be false without any record under `prefixes`.
+    func requireCompleteCache(
+        _ summary: String, reading prefixes: RegisterID...,
+        onFailure: @escaping (APIFailure) -> Void,
+        _ body: @escaping () -> Void
+    ) {
+        self.requireCompleteCache(summary, onFailure) {
+            guard let register = prefixes.compactMap(self.node.cache.firstUnreadable).first else {
+                return body()
+            }
+            onFailure(.unreadable(summary, register))
+        }
+    }
+
+    /// Returns an error if the cache lacks a record only because it is unreadable (P20).
+    func unreadableError(_ summary: @autoclosure () -> String, _ register: RegisterID)
+        -> APIFailure?
+    {
+        self.node.cache.unreadable.contains(register) ? .unreadable(summary(), register) : nil
+    }
+
     /// Like `requireCompleteCache`, for a response that must also help without a quorum.
     func requireCompleteCacheIfQuorum(
         _ summary: String, _ onFailure: @escaping (APIFailure) -> Void, _ body: @escaping () -> Void
@@ -68,6 +89,7 @@ struct APIServiceContext {
     ///
     /// Only the 100 nearest keys in sort order are considered.
     func unknownKey(_ key: Key) -> APIFailure {
+        if let failure = self.unreadableError("cannot read '\(key)'", .key(key)) { return failure }
         let all = self.node.sortedKeys()
         let index = all.dropSortedPrefix { $0 < key }.startIndex
         let neighbors = (all[..<index].suffix(50) + all[index...].prefix(50)).filter {
@@ -114,6 +136,11 @@ struct APIServiceContext {
             next: "check 'holdfast status', or run the command on a voter", exit: .unavailable)
     }
 
+    /// Returns the error for a failed read, which has certainly changed nothing.
+    func readFailure(_ summary: String, _ response: NodeResponse) -> APIFailure {
+        self.failure(summary, response.asReadFailure)
+    }
+
     func failure(
         _ summary: String, _ response: NodeResponse, next: String? = nil,
         checkWith command: String = "holdfast ps"
@@ -122,6 +149,7 @@ struct APIServiceContext {
         case .noQuorum:
             if let failure = self.removedHostError(summary) { return failure }
             return .noQuorum(summary, self.node.cache.health.status, next: next)
+        case .unreadable(let register): return .unreadable(summary, register)
         case .refused(.tooLarge, _), .entry(_, .tooLarge?):
             return APIFailure(
                 status: 413, summary: summary, why: APIFailure.oversizedRecord,
@@ -137,7 +165,35 @@ struct APIServiceContext {
     }
 }
 
+extension NodeResponse {
+    /// The cause of a failed step that precedes a change: an unreadable record, or else the lack of a quorum.
+    var asReadFailure: Self { if case .unreadable = self { self } else { .noQuorum } }
+}
+
+extension RegisterID {
+    /// The prefix of the registers of all jobs, queues and locks.
+    static let allKeys = RegisterID(bucket: Self.keyBucket, key: "")
+
+    /// Returns the prefix of the registers in a bucket whose keys start with `prefix`.
+    static func all(in bucket: BucketName, prefix: String = "") -> Self {
+        RegisterID(bucket: bucket.text, key: prefix)
+    }
+
+    /// Returns the prefix of the registers of a queue's tasks.
+    static func tasks(of queue: Key) -> Self { .all(in: .tasks, prefix: queue.text + "/") }
+}
+
 extension APIFailure {
+    /// Returns the error for a request that needs an unreadable record (P20).
+    static func unreadable(_ summary: String, _ register: RegisterID, isNamed: Bool = true)
+        -> APIFailure
+    {
+        let unnamed = Self.unreadable(summary, record: "a record")
+        var failure = isNamed ? Self.unreadable(summary, record: register.recordName) : unnamed
+        failure.restrictedDocument = unnamed.document
+        return failure
+    }
+
     static let oversizedRecord = "the record exceeds the size limit"
 
     /// Returns the error for a job operation on a key that is a lock.

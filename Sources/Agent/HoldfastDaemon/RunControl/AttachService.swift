@@ -42,7 +42,7 @@ final class AttachService {
         let key = request[.key]
         let summary = "cannot attach to '\(key)'"
         guard case .chosen(let record) = response else {
-            throw self.context.failure(summary, .noQuorum)
+            throw self.context.readFailure(summary, response)
         }
         guard let record, let spec = record.job?.spec else { throw self.context.unknownKey(key) }
         guard let holder = record.holder, case .running(let processID) = holder.phase,

@@ -98,7 +98,7 @@ final class RunControlService {
         self.context.node.request(.read(key)) { response in
             guard case .chosen(let record) = response else {
                 // A read has no effect, so its outcome is never unknown.
-                return completion(.failure(self.context.failure(summary, .noQuorum)))
+                return completion(.failure(self.context.readFailure(summary, response)))
             }
             guard let record, record.isInUse else {
                 return completion(.failure(self.context.unknownKey(key)))

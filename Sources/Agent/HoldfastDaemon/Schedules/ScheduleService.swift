@@ -22,8 +22,9 @@ final class ScheduleService {
     init(_ context: APIServiceContext) { self.context = context }
 
     func timers(_ completion: @escaping ReplyHandler<ScheduledJobList>) {
-        self.context.requireCompleteCache("cannot list the schedules", { completion(.failure($0)) })
-        {
+        self.context.requireCompleteCache(
+            "cannot list the schedules", reading: .allKeys, onFailure: { completion(.failure($0)) }
+        ) {
             let keys = self.node.sortedKeys()
             let cache = self.node.cache
             let now = NodeDriver.now()
@@ -195,7 +196,7 @@ final class ScheduleService {
                 completion(.failure(failure))
             case .refused(let refusal, _):
                 completion(.failure(self.failure(verb, key, refusal, response)))
-            case .unknown, .noQuorum, .entry, .keys, .synced, .membership, .backup:
+            case .unknown, .noQuorum, .entry, .keys, .synced, .membership, .backup, .unreadable:
                 completion(.failure(self.context.failure("cannot \(verb) '\(key)'", response)))
             }
         }

@@ -60,7 +60,6 @@ struct AgreedSequenceAllocator {
                     why: "the sequence ends at \(maximum) and has \(remaining) left",
                     next: (remaining > 0 ? "request fewer numbers" : "use another sequence")
                         + "; no number was issued", exit: .badData)
-            case .unreadableSequence: failure = Self.unreadableError(name)
             case .failed(let response):
                 failure = self.context.failure(
                     "cannot get a number from sequence '\(name)'", response,
@@ -88,10 +87,4 @@ struct AgreedSequenceAllocator {
             next: "try again; no number was issued", exit: .temporary)
     }
 
-    private static func unreadableError(_ name: IDSequenceName) -> APIFailure {
-        APIFailure(
-            status: 500, summary: "cannot get a number from sequence '\(name)'",
-            why: "the sequence was written by a newer version of holdfastd",
-            next: "upgrade holdfastd on this host; no number was issued", exit: .software)
-    }
 }

@@ -58,6 +58,7 @@ final class IDSequenceKindRegistry {
             self.node.request(.changeEntry(entry, .put(put), within: remaining)) { response in
                 switch response {
                 case .entry(let record, _): finish(record?.sequenceKind)
+                case .unreadable: finish(.agreed)
                 case .unknown: write()
                 default: finish(nil)
                 }
@@ -123,7 +124,10 @@ final class IDSequenceKindRegistry {
 extension ClusterCache {
     /// Returns the chosen kind of a sequence, or `nil` if the cache has no entry for it.
     func kind(ofSequence name: IDSequenceName) -> IDSequenceDocument.Kind? {
-        EntryID(sequence: name).flatMap { self.entries[$0]?.record.sequenceKind }
+        // No free number may be issued under a name that may be agreed.
+        EntryID(sequence: name).flatMap {
+            self.unreadable.contains($0.register) ? .agreed : self.entries[$0]?.record.sequenceKind
+        }
     }
 }
 

@@ -82,7 +82,9 @@ extension IDSequenceService {
                 completion(.success(IDSequenceDocument(name, numbers)))
             }
         }
-        self.context.requireCompleteCache(summary, { completion(.failure($0)) }) {
+        self.context.requireCompleteCache(
+            summary, reading: .allKeys, onFailure: { completion(.failure($0)) }
+        ) {
             let user = node.cache.numberedKeys.sorted().first {
                 node.cache.keys[$0]?.record.job?.spec.number?.sequence == name
             }

@@ -191,7 +191,8 @@ final class IDSequenceService {
     ) {
         if let name { return self.agreed.refresh(name) { self.listSequences(name, completion) } }
         self.context.requireCompleteCache(
-            "cannot list the sequences", { completion(.failure($0)) }
+            "cannot list the sequences", reading: .all(in: .sequences),
+            onFailure: { completion(.failure($0)) }
         ) {
             self.listSequences(nil, completion)
         }
@@ -200,6 +201,11 @@ final class IDSequenceService {
     private func listSequences(
         _ name: IDSequenceName?, _ completion: @escaping ReplyHandler<IDSequenceList>
     ) {
+        if let entry = name.flatMap({ EntryID(sequence: $0) }),
+            let failure = self.context.unreadableError("cannot list the sequence", entry.register)
+        {
+            return completion(.failure(failure))
+        }
         let agreed = name.map { name in self.agreed.cachedRecord(name).map { [(name, $0)] } ?? [] }
         self.request(.info(name)) { result in
             var found = (agreed ?? self.agreed.all).map { name, numbers in

@@ -29,10 +29,13 @@ struct ConfigurationChange {
             self.isMember = Self.status(at: old.socket)?.cluster != ""
             self.hasPeers = self.isMember && !book.peers.isEmpty
         } else {
-            let members = StoreSummary(directory: old.dataDirectory)?.members
-                .flatMap { try? Member.list(bytes: $0) }
-            let others = DataDirectoryAdvice.others(among: members ?? [], than: old.name.text)
-            (self.isMember, self.hasPeers) = (others != nil, others?.isEmpty == false)
+            switch Stored<Member.List>(StoreSummary(directory: old.dataDirectory)?.members) {
+            case .present(let list):
+                let others = DataDirectoryAdvice.others(among: list.members, than: old.name.text)
+                (self.isMember, self.hasPeers) = (others != nil, others?.isEmpty == false)
+            case .absent: (self.isMember, self.hasPeers) = (false, false)
+            case .unreadable: (self.isMember, self.hasPeers) = (true, true)
+            }
         }
     }
 

@@ -34,7 +34,13 @@ struct DataDirectoryAdvice: Sendable {
     /// This process must not have the data directory open.
     func explain(_ failure: FatalStoreError) -> Failure {
         let summary = StoreSummary(directory: self.directory)
-        let members = summary?.members.flatMap { try? Member.list(bytes: $0) } ?? []
+        let members: [Member]
+        switch Stored<Member.List>(summary?.members) {
+        case .present(let list): members = list.members
+        case .absent: members = []
+        case .unreadable:
+            return Self.failure(failure, hints: [FatalNodeError.unreadableConfiguration.next])
+        }
         let host = summary?.host ?? self.configuration.name.text
         let others = Self.others(among: members, than: host)
         let hints: [String] =

@@ -66,6 +66,7 @@ package struct HostDiagnosis {
     private let status: NodeStatus
     package var isRemoved = false
     var hasLostAllServers = false
+    var unreadableRecords = SortedKeySet<RegisterID>()
     /// Other hosts whose data directory has lost writes (D4).
     package var rolledBackHosts: Set<HostName> = []
     /// Former members that now run another cluster.
@@ -174,12 +175,29 @@ package struct HostDiagnosis {
         case .sequencesDamaged: self.damagedSequences
         case .agentCrashing: self.crashLoop
         case .configInvalid: self.invalidConfiguration
+        case .recordUnreadable: self.unreadableRecord
         case .jobStuck: self.stuckJob
         case .jobKeepsLosingHost: self.repeatedlyLostJob
         case .scheduleBlocked: self.blockedSchedule
         case .alertUndelivered: self.undeliveredAlert
         case .unknown: nil
         }
+    }
+
+    private var unreadableRecord: Description? {
+        guard !self.unreadableRecords.isEmpty else { return nil }
+        // Not everyone who may see the status may see the keys of values.
+        var names = self.unreadableRecords.keys(after: nil, limit: 5)
+            .filter { self.showsSecrets || $0.jobKey != nil }.map(\.recordName)
+        let rest = self.unreadableRecords.count - names.count
+        if rest > 0 {
+            names.append(MembershipFormatter.count(rest, names.isEmpty ? "record" : "more record"))
+        }
+        return (
+            "this host cannot read or act on what a newer version of Holdfast has written: "
+                + names.joined(separator: ", "),
+            APIFailure.unreadableHint + "."
+        )
     }
 
     private var invalidConfiguration: Description? {

@@ -36,6 +36,8 @@ public struct ClusterProblemDocument: Codable, Hashable, Sendable {
         case agentCrashing = "agent-crashing"
         /// The host configuration cannot be used, so the agent runs with its last good copy.
         case configInvalid = "config-invalid"
+        /// A newer version has written records that this host cannot read.
+        case recordUnreadable = "record-unreadable"
         /// A job or lock holder is still alive after it was killed.
         case jobStuck = "job-stuck"
         /// Several runs of a job were lost with their host right after they started.

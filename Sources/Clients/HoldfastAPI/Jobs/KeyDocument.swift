@@ -6,7 +6,7 @@ public struct KeyDocument: Codable, Sendable {
     /// The lifecycle state of a job, lock or queue.
     public enum State: String, Codable, Hashable, Sendable, CaseIterable {
         /// The host cannot determine the state, because no quorum responded and the key is not
-        /// cached.
+        /// cached, or because a newer version has written its record.
         case unknown
         /// The job is defined but is not meant to run.
         case stopped
@@ -283,6 +283,21 @@ public struct KeyDocument: Codable, Sendable {
 }
 
 extension KeyDocument {
+    private static let unreadableReason = "written by a newer version of Holdfast"
+
+    /// Creates the item of a list for a key whose record a later release has written.
+    package init(unreadable key: String) {
+        self.init(
+            key: key, state: .unknown, reason: Self.unreadableReason,
+            basis: .cached, desiredState: .unknown)
+    }
+
+    /// Throws if the agent cannot read the key's record.
+    package func requireReadable(_ summary: @autoclosure () -> String) throws(APIFailure) {
+        guard self.phase == .unknown, self.reason == Self.unreadableReason else { return }
+        throw .unreadable(summary(), record: "the record of '\(self.key)'")
+    }
+
     /// The job's ports for display, such as "8080, metrics 9090", or `nil` if it has none.
     package var portsText: String? {
         let others = (self.extraPorts ?? [:]).sorted { $0.key < $1.key }

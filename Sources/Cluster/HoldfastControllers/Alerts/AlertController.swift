@@ -63,7 +63,7 @@ struct AlertController: Controller {
                 break
             }
             self.taskFailures.observe(name, now.record)
-        case .entry, .session, .host, .nextConfiguration: break
+        case .entry, .session, .host, .nextConfiguration, .unreadable: break
         }
         return false
     }

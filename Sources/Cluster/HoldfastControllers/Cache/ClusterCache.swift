@@ -14,6 +14,8 @@ package struct ClusterCache: Sendable {
     package let host: HostName
     package private(set) var keys: [Key: Learner.Chosen<KeyRecord>] = [:]
     package private(set) var entries = BucketedMap<EntryID, Learner.Chosen<EntryRecord>>()
+    /// The records that this release cannot decode, which `keys` and `entries` lack (P20).
+    package private(set) var unreadable = SortedKeySet<RegisterID>()
     package private(set) var sessions: [HostName: Learner.Chosen<SessionRecord>] = [:]
     /// The chosen host records, including those of removed hosts.
     package private(set) var hostRecords: [HostName: HostRecord] = [:]
@@ -67,7 +69,11 @@ package struct ClusterCache: Sendable {
 
     package mutating func learn(_ update: Learner.Update) {
         switch update {
+        case .unreadable(let register): self.markUnreadable(register)
+        case .entry(let entry, _, let now) where now.record.hasUnreadableValue(entry):
+            self.markUnreadable(entry.register)
         case .key(let key, _, let now):
+            if !self.unreadable.isEmpty { self.unreadable.remove(.key(key)) }
             let cached = self.keys.updateValue(now, forKey: key)
             if cached == nil { self.keyOrder.add(key) }
             if cached?.record.isEmpty == true { self.keyTombstoneCount -= 1 }
@@ -87,6 +93,7 @@ package struct ClusterCache: Sendable {
         case .host(let host, _, let now): self.hostRecords[host] = now.record
         case .nextConfiguration: break
         case .entry(let entry, let before, let now):
+            if !self.unreadable.isEmpty { self.unreadable.remove(entry.register) }
             let cached = self.entries.updateValue(now, for: entry)
             self.updateTaskIndex(entry, before: cached?.record, now.record)
             self.alerts.update(entry, now.record)
@@ -95,6 +102,21 @@ package struct ClusterCache: Sendable {
             // because its time to live keeps running (C5).
             self.entries[entry] = Learner.Chosen(
                 record: now.record, ballot: now.ballot, learnedAt: cached.learnedAt)
+        }
+    }
+
+    private mutating func markUnreadable(_ register: RegisterID) {
+        self.remove([register])
+        self.unreadable.insert(register)
+        if let key = register.jobKey { self.keyOrder.add(key) }
+    }
+
+    /// Returns the first unreadable record in the bucket of `prefix` whose key starts with its key.
+    package func firstUnreadable(under prefix: RegisterID) -> RegisterID? {
+        if self.unreadable.contains(prefix) { return prefix }
+        return self.unreadable.keys(after: prefix, limit: 1).first {
+            ByteEqualString($0.bucket) == ByteEqualString(prefix.bucket)
+                && $0.key.utf8.starts(with: prefix.key.utf8)
         }
     }
 
@@ -111,11 +133,12 @@ package struct ClusterCache: Sendable {
     /// Removes the records whose tombstones were garbage-collected.
     package mutating func remove(_ registers: [RegisterID]) {
         for register in registers {
+            self.unreadable.remove(register)
             if let entry = EntryID(register) {
                 let removed = self.entries.updateValue(nil, for: entry)
                 self.updateTaskIndex(entry, before: removed?.record, nil)
                 self.alerts.update(entry, nil)
-            } else if let key = try? Key(register.key) {
+            } else if let key = register.jobKey {
                 if self.keys[key]?.record.isEmpty == true { self.keyTombstoneCount -= 1 }
                 (self.keys[key], self.ports[key], self.addresses[key]) = (nil, nil, nil)
                 self.queueKeys.remove(key)
@@ -133,10 +156,10 @@ package struct ClusterCache: Sendable {
     private mutating func compactSortedKeys() {
         guard self.collectedCount > 0 else { return }
         self.collectedCount = 0
-        self.keyOrder.remove { self.keys[$0] == nil }
+        self.keyOrder.remove { self.keys[$0] == nil && !self.unreadable.contains(.key($0)) }
     }
 
-    /// Returns all cached keys in sorted order.
+    /// Returns all cached keys in sorted order, including the unreadable ones.
     package mutating func sortedKeys() -> [Key] {
         self.compactSortedKeys()
         return self.keyOrder.all()

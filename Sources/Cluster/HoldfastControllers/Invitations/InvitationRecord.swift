@@ -3,7 +3,7 @@ package import HoldfastRecords
 
 /// The replicated state of an invitation to join the cluster, including the hosts that have used
 /// it.
-package struct InvitationRecord: Hashable, Sendable {
+package struct InvitationRecord: StoredRecord, Hashable, Sendable {
     /// A host that was admitted with an invitation.
     package struct AdmittedHost: Hashable, Sendable {
         package var key: Identifier128
@@ -130,9 +130,9 @@ package struct InvitationRecord: Hashable, Sendable {
 }
 
 extension InvitationRecord {
-    /// Decodes an invitation's entry, or returns `nil` if it has no valid value.
+    /// Decodes an invitation's entry, or returns `nil` if it has no value.
     package init?(_ entry: EntryRecord?) {
-        guard let value = entry?.value, let record = try? Self(bytes: value) else { return nil }
+        guard let record = entry?.value(as: Self.self) else { return nil }
         self = record
     }
 }

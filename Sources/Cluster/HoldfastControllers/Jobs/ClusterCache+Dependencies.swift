@@ -70,6 +70,7 @@ extension ClusterCache {
         -> [UnmetDependency]
     {
         let unmet = dependencies.compactMap { key -> UnmetDependency? in
+            if self.unreadable.contains(.key(key)) { return .init(key: key, reason: .unreadable) }
             let record = self.keys[key]?.record ?? (self.isComplete ? KeyRecord() : nil)
             return record?.reasonToWait(forTick: tick, self.calendars[key], self.isClosed).map {
                 UnmetDependency(key: key, reason: $0)

@@ -44,28 +44,36 @@ package struct JobRevision: Hashable, Sendable {
 
     /// Decodes the revisions in a job's internal entry, newest first.
     package static func list(in entry: EntryRecord?) -> [JobRevision] {
-        guard let value = entry?.value, case .array(let items)? = try? JSON(parsing: value) else {
-            return []
+        entry?.value(as: List.self)?.revisions ?? []
+    }
+
+    struct List: StoredRecord {
+        let revisions: [JobRevision]
+
+        init(bytes: [UInt8]) throws(WireFormatError) {
+            guard case .array(let items)? = try? JSON(parsing: bytes) else { throw .unknown }
+            self.revisions = try items.map(JobRevision.decode)
         }
-        return items.compactMap { item in
-            func text(_ name: String) -> String? {
-                if case .string(let text)? = item[name] { text } else { nil }
-            }
-            guard case .number(let digits)? = item["number"], let number = UInt64(digits),
-                let applied = text("applied")
-            else { return nil }
-            var revision = JobRevision(
-                number: number, status: text("status").flatMap(Status.init) ?? .untested,
-                applied: applied, set: text("set"),
-                job: item["job"],
-                role: item["operator"] == nil ? .administrator : .operator,
-                isComplete: item["complete"] != nil
-            )
-            if case .object(let fields) = item {
-                revision.unknownFields = fields.filter { !Self.fieldNames.contains($0.name) }
-            }
-            return revision
+    }
+
+    private static func decode(_ item: JSON) throws(WireFormatError) -> JobRevision {
+        func text(_ name: String) -> String? {
+            if case .string(let text)? = item[name] { text } else { nil }
         }
+        guard case .number(let digits)? = item["number"], let number = UInt64(digits),
+            let applied = text("applied")
+        else { throw .unknown }
+        var revision = JobRevision(
+            number: number, status: text("status").flatMap(Status.init) ?? .untested,
+            applied: applied, set: text("set"),
+            job: item["job"],
+            role: item["operator"] == nil ? .administrator : .operator,
+            isComplete: item["complete"] != nil
+        )
+        if case .object(let fields) = item {
+            revision.unknownFields = fields.filter { !Self.fieldNames.contains($0.name) }
+        }
+        return revision
     }
 
     static func bytes(of revisions: [JobRevision]) -> [UInt8] {

@@ -112,18 +112,7 @@ struct RunHistoryController: Controller {
     private static func entry(_ key: Key) -> EntryID { EntryID(bucket: .runs, key: key) }
 
     private static func decode(_ entry: EntryRecord?) -> RunHistoryRecord {
-        entry?.value.flatMap { try? RunHistoryRecord(bytes: $0) } ?? RunHistoryRecord()
-    }
-
-    /// Returns whether a history has something that this release does not know, and that a write would erase.
-    private static func isFromLaterRelease(_ entry: EntryRecord?) -> Bool {
-        guard let value = entry?.value else { return false }
-        do {
-            _ = try RunHistoryRecord(bytes: value)
-            return false
-        } catch {
-            return error == .unknown
-        }
+        entry?.value(as: RunHistoryRecord.self) ?? RunHistoryRecord()
     }
 
     private mutating func flush(_ cache: ClusterCache, at now: EventTime) -> [ControllerRequest<
@@ -131,13 +120,10 @@ struct RunHistoryController: Controller {
     >] {
         self.round += 1
         var due: [(round: Int, key: Key)] = []
-        for (key, var update) in self.pending {
+        for (key, var update) in self.pending
+        where !cache.unreadable.contains(Self.entry(key).register) {
             let entry = cache.entries[Self.entry(key)]?.record
             if update.comparedToken != entry?.token ?? 0 {
-                guard !Self.isFromLaterRelease(entry) else {
-                    self.pending[key] = nil
-                    continue
-                }
                 let stored = Self.decode(entry)
                 update.history.subtract(stored)
                 update.comparedToken = entry?.token ?? 0

@@ -17,6 +17,7 @@ package struct QueueController: Controller {
         var hosts: (Placement) -> [PlacementOrder.Candidate]
         var entry: (EntryID) -> EntryRecord?
         var key: (Key) -> KeyRecord?
+        package var isUnreadable: (RegisterID) -> Bool = { _ in false }
         var recoveryBase: Token
         package var voters: Set<HostName>
         /// The round trip to the farthest voter that runs jobs.
@@ -86,7 +87,7 @@ package struct QueueController: Controller {
                 || self.stagingQueues.isEmpty && now.record.lastTurn != before?.lastTurn
         case .entry(let entry, _, _):
             return QueuedTaskID(entry).map { !self.stagingQueues.contains($0.queue) } ?? false
-        case .session, .host, .nextConfiguration: return false
+        case .session, .host, .nextConfiguration, .unreadable: return false
         }
     }
 
@@ -105,6 +106,7 @@ package struct QueueController: Controller {
             configuration: cache.configuration,
             isReachable: { $0 == cache.host || !cache.isUnreachable($0, at: now) },
             entry: { cache.entries[$0]?.record }, key: { cache.keys[$0]?.record })
+        state.isUnreadable = cache.unreadable.contains
         state.roundTrip = cache.health.longestRoundTrip
         return self.operations(state, at: cache.clusterTime(at: now)).map { .node($0.request, $0) }
     }
@@ -121,7 +123,7 @@ package struct QueueController: Controller {
     ///   - now: The cluster time.
     /// - Returns: The operations that the driver must start.
     package mutating func operations(_ cache: CachedState, at now: WallTime) -> [Operation] {
-        let queues = cache.tasks.filter { !$0.value.isIdle }
+        let queues = cache.tasks.filter { !$0.value.isIdle && !cache.isUnreadable(.key($0.key)) }
         self.dispatchers = self.dispatchers.filter { queues[$0.key] != nil }
         self.undeclared = self.undeclared.filter { queues[$0] != nil }
         var operations: [Operation] = []
@@ -139,7 +141,7 @@ package struct QueueController: Controller {
                 hosts: cache.hosts(record?.job?.spec.placement ?? Placement()), entry: cache.entry,
                 slot: cache.key)
             (queue.recoveryBase, queue.voters) = (cache.recoveryBase, cache.voters)
-            queue.roundTrip = cache.roundTrip
+            (queue.roundTrip, queue.isUnreadable) = (cache.roundTrip, cache.isUnreadable)
             queue.isPaused = record?.isQueuePaused(at: now) == true
             operations += self.dispatchers[name, default: QueueDispatcher(name)].steps(
                 queue, at: now

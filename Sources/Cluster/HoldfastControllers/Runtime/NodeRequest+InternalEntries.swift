@@ -1,4 +1,4 @@
-import HoldfastCore
+package import HoldfastCore
 import HoldfastJSON
 package import HoldfastNode
 package import HoldfastRecords
@@ -11,6 +11,15 @@ extension EntryCondition {
 }
 
 extension NodeRequest {
+    /// The internal entry that the request reads or changes.
+    package var internalEntry: EntryID? {
+        switch self {
+        case .readEntry(let entry, _), .changeEntry(let entry, _, _):
+            entry.bucket.isInternal ? entry : nil
+        default: nil
+        }
+    }
+
     /// Returns the request that writes an internal entry, or deletes it if `value` is `nil`.
     static func write(
         _ value: [UInt8]?, to entry: EntryID, if condition: EntryCondition, keep: Duration?,
@@ -28,6 +37,14 @@ extension NodeRequest {
 }
 
 extension NodeResponse {
+    /// Returns this response to a request for `entry`, or `unreadable` if the value in it is (P20).
+    package func checkingValue(of entry: EntryID) -> Self {
+        guard case .entry(let record?, _) = self, record.hasUnreadableValue(entry) else {
+            return self
+        }
+        return .unreadable(entry.register)
+    }
+
     /// Whether the job of a `run` request exists, because of this request or an earlier one.
     package var confirmsRun: Bool {
         switch self {
@@ -38,9 +55,29 @@ extension NodeResponse {
 }
 
 extension EntryRecord {
+    /// Returns whether a later release has written the value of an internal entry (P20).
+    ///
+    /// The node checks only tasks, because decoding the other values could delay its lease.
+    func hasUnreadableValue(_ entry: EntryID) -> Bool {
+        // mutant p20ValueIsChecked: false
+        guard entry.bucket.isInternal, self.hasValue else { return false }
+        return switch entry.bucket {
+        case .runs: Stored<RunHistoryRecord>(self.value).isUnreadable
+        case .permits: Stored<PermitLog>(self.value).isUnreadable
+        case .invitations: entry != .revocation && Stored<InvitationRecord>(self.value).isUnreadable
+        case .jobRevisions: Stored<JobRevision.List>(self.value).isUnreadable
+        case .alerts: self.decodeValue(AlertState.self) == nil
+        case .silences: self.decodeValue(AlertSilence.self) == nil
+        case .hostProblems: self.decodeValue([HostProblem].self) == nil
+        case .sequences: self.value != Self.freeSequenceMarker && AgreedSequenceRecord(self) == nil
+        default: false
+        }
+    }
+
     /// Decodes the entry's value as JSON.
     ///
-    /// Returns `nil` if there is no value or it does not match `type`.
+    /// Returns `nil` if there is no value or it does not match `type`. Caches and responses contain no entry
+    /// whose value is unreadable (P20).
     package func decodeValue<Value: Decodable>(_ type: Value.Type) -> Value? {
         self.value.flatMap { try? JSON.decode(type, from: $0) }
     }

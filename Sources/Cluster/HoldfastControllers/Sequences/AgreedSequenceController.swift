@@ -37,13 +37,7 @@ struct AgreedSequenceController: EntryCompareAndSwapController {
         guard record?.value != EntryRecord.freeSequenceMarker else {
             return reject(.sequenceIsFree)
         }
-        var numbers = AgreedSequenceRecord()
-        if let record, record.value != nil {
-            guard let found = AgreedSequenceRecord(record) else {
-                return reject(.unreadableSequence)
-            }
-            numbers = found
-        }
+        var numbers = record.flatMap(AgreedSequenceRecord.init) ?? AgreedSequenceRecord()
         var resumes = false
         for case .resumeSequence(_, let after) in batch {
             numbers.skip(through: after)

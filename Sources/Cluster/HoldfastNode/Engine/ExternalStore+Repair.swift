@@ -48,7 +48,8 @@ extension ExternalStore {
             // mutant v14VoterOutlastsEmptyStore: false
             return true
         }
-        guard let found = try? StoreHead(bytes: bytes), found.nonce != 0, found.state != .diverged,
+        guard case .present(let found) = Stored<StoreHead>(bytes), found.nonce != 0,
+            found.state != .diverged,
             found.cluster == next.cluster
                 ? next.watermark.includes(found.watermark)
                 : found.cluster == context.configuration.origin?.cluster

@@ -29,13 +29,20 @@ extension ExternalStore {
         if hasAdvanced { (self.isAfterOutage, self.inquiry) = (false, nil) }
         self.observed = (bytes, since)
         let configuration = context.configuration
-        let head = bytes.flatMap { try? StoreHead(bytes: $0) }
+        let head: StoreHead?
+        switch Stored<StoreHead>(bytes) {
+        case .present(let found): head = found
+        case .absent: head = nil
+        case .unreadable:
+            self.promiser.isVoterReplaced = true
+            let reason = "a newer version of Holdfast has written the head of the cluster's data"
+            self.record(.failed(StoreError(reason, advice: "upgrade this host")), &outbox)
+            return []
+        }
         let clusters = [configuration.cluster, configuration.origin?.cluster]
-        if bytes != nil {
+        if let head {
             self.promiser.isVoterReplaced =
-                head.map {
-                    !clusters.contains($0.cluster) || $0.state == .diverged || $0.nonce == 0
-                } ?? true
+                !clusters.contains(head.cluster) || head.state == .diverged || head.nonce == 0
         }
         // V10: a marked head must be that of a predecessor, or this host must have marked it (R4).
         let isReplaceable = head.map {
@@ -301,7 +308,9 @@ extension ExternalStore {
         guard let context, owned.head.cluster == context.configuration.cluster,
             owned.version >= context.newestVersion
         else { return [] }
-        if self.observed?.bytes.flatMap({ try? StoreHead(bytes: $0) })?.state == .isolated {
+        if case .present(let head) = Stored<StoreHead>(self.observed?.bytes),
+            head.state == .isolated
+        {
             self.lastRescue = outbox.now.clocks
         }
         self.ownership = owned
@@ -331,7 +340,7 @@ extension ExternalStore {
     mutating func continueCreation(over bytes: [UInt8]?, _ outbox: inout Outbox) -> [Output] {
         guard let creation = self.creation else { return [] }
         // Only the remains of this host's own attempt may be replaced.
-        guard let head = bytes.flatMap({ try? StoreHead(bytes: $0) }), head.state == .uploading,
+        guard case .present(let head) = Stored<StoreHead>(bytes), head.state == .uploading,
             head.voter == self.localVoter
         else {
             self.creation = nil
@@ -350,8 +359,7 @@ extension ExternalStore {
             leaseDuration: configuration.leaseDuration,
             longestLeaseDuration: configuration.longestLeaseDuration)
         // The numbers of an interrupted upload continue, because other hosts may have seen them.
-        if let before = bytes.flatMap({ try? StoreHead(bytes: $0) }), before.cluster == head.cluster
-        {
+        if case .present(let before) = Stored<StoreHead>(bytes), before.cluster == head.cluster {
             head.commitNumber = before.commitNumber + 1
             head.lastChange = head.commitNumber
         }
@@ -396,7 +404,7 @@ extension ExternalStore {
             return self.repeatPage(after: error, &outbox)
         }
         // V4: no commit changes the rows under this head, and a page from before it is stale.
-        guard let head = page.head.flatMap({ try? StoreHead(bytes: $0) }),
+        guard case .present(let head) = Stored<StoreHead>(page.head),
             self.ownership.map({ head.nonce == $0.head.nonce })
                 ?? (self.isSalvagingIntactStore ? head.nonce == 0 : head.state.isMarked)
         else {

@@ -5,7 +5,7 @@ package import HoldfastPaxos
 /// The value that every commit to an external store compares and replaces (V1).
 ///
 /// It names the agent process that may write the rows.
-package struct StoreHead: Hashable, Sendable {
+package struct StoreHead: StoredRecord, Hashable, Sendable {
     package enum State: UInt8, Hashable, Sendable, CaseIterable {
         case serving = 1
         /// The voter asks any standby to take over (V9).

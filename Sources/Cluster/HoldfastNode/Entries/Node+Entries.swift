@@ -82,7 +82,9 @@ extension Node {
     /// it.
     private func unknownHolding(of bindings: EntryLifetimeBindings) -> EntryBoundKeyHolding? {
         // mutant c5CollectedHoldingHasEnded: false
-        guard let bound = bindings.key, self.isVoter, !self.learner.knows(bound) else { return nil }
+        guard let bound = bindings.key, self.isVoter, !self.learner.knows(bound),
+            !self.learner.unreadable.contains(.key(bound.key))
+        else { return nil }
         return bound
     }
 
@@ -94,7 +96,9 @@ extension Node {
         case .refused(_, nil): self.learner.recordCollected(bound)
         case .chosen(let accepted), .refused(_, let accepted?):
             // The key's record was garbage collected and then created again.
-            if let record = try? KeyRecord(bytes: accepted.value), record.token < bound.token {
+            if case .present(let record) = self.learner.keyRecord(accepted),
+                record.token < bound.token
+            {
                 self.learner.recordCollected(bound)
             }
         case .unknown, .notProposed: break

@@ -246,6 +246,9 @@ extension Node {
 
     /// Retries freeing a key whose run has ended, and then reconciles the key.
     mutating func retryReconcile(_ key: Key) {
+        if self.runs[key] != nil, self.learner.unreadable.contains(.key(key)) {
+            return self.outbox.setTimer(.reconcile(key), after: Runs.retryDelay)
+        }
         let outputs = self.runs.free(key)
         self.route(outputs)
         self.reconcile(key)
@@ -332,7 +335,11 @@ extension Node {
     mutating func didClaim(_ key: Key, _ nonce: Nonce, _ outcome: RegisterChangeOutcome) {
         self.claimShares.endClaim(key)
         var record: KeyRecord?
-        if case .chosen(let accepted) = outcome { record = self.learner.keyRecord(accepted) }
+        if case .chosen(let accepted) = outcome,
+            case .present(let found) = self.learner.keyRecord(accepted)
+        {
+            record = found
+        }
         let spec = record.flatMap { self.launchSpec(for: $0) }
         let outputs = self.runs.didClaim(key, nonce, record, launching: spec, &self.outbox)
         if let run = self.runs[key], run.nonce == nonce, run.phase == .launching {

@@ -318,8 +318,12 @@ package struct Runs: Hashable, Sendable {
         self.runs[key]?.isFreeing = false
         switch outcome {
         case .chosen(let accepted):
-            let record = try? decoder.decode(accepted.value)
-            guard let holder = record?.holder, record?.token == token else { break }
+            // P20: the guard keeps the exit until a release that can read the record has recorded it.
+            guard case .present(let record) = decoder.read(accepted.value) else {
+                outbox.setTimer(.reconcile(key), after: Self.retryDelay)
+                return []
+            }
+            guard let holder = record.holder, record.token == token else { break }
             // This was the read that retrieves the run's nonce.
             self.runs[key]?.nonce = holder.nonce
             return self.free(key)

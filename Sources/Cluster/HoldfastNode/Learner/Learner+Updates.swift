@@ -9,7 +9,7 @@ extension Learner.Update {
         case .key(_, let before, let now):
             now.record.hasNoJobState && before?.hasNoJobState != false
                 && now.record.lastOutcome?.token == before?.lastOutcome?.token
-        case .session, .host, .nextConfiguration: false
+        case .session, .host, .nextConfiguration, .unreadable: false
         }
     }
 }

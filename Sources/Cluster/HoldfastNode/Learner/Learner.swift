@@ -58,7 +58,7 @@ package struct Learner: Sendable {
     fileprivate enum Slot: Sendable {
         /// An entry, whose record already contains its encoding.
         case entry(Chosen<EntryRecord>)
-        /// The encoding of any other record, which `keys`, `sessions` or `hosts` has decoded.
+        /// The encoding of any other record, which `keys`, `sessions` or `hosts` has decoded if it is readable.
         indirect case encoded(Accepted)
 
         var entry: Chosen<EntryRecord>? { if case .entry(let entry) = self { entry } else { nil } }
@@ -86,6 +86,8 @@ package struct Learner: Sendable {
     package private(set) var sessions: [HostName: Chosen<SessionRecord>] = [:]
     package private(set) var hosts: [HostName: Chosen<HostRecord>] = [:]
     package var entries: Entries { Entries(slots: self.slots) }
+    /// The registers whose newest record this release cannot decode, which `keys` and `entries` lack (P20).
+    package private(set) var unreadable: Set<RegisterID> = []
     /// The keys and entries to reconcile when a session, holding or process ends.
     private(set) var dependencies = DependencyIndex()
     /// The registers whose record is a tombstone (X2).
@@ -106,12 +108,13 @@ package struct Learner: Sendable {
         indirect case host(HostName, before: HostRecord?, now: Chosen<HostRecord>)
         /// The next configuration of the cluster (M1).
         indirect case nextConfiguration(ClusterConfiguration)
+        /// The new record is unreadable, so the cached one is no longer current (P20).
+        indirect case unreadable(RegisterID)
     }
 
     /// Adds a chosen record to the cache.
     ///
-    /// - Returns: The update, or `nil` if the record is already cached, is older than the cached
-    ///   one, or cannot be decoded.
+    /// - Returns: The update, or `nil` if the record is already cached or is older than the cached one.
     mutating func learn(_ register: RegisterID, _ accepted: Accepted, at now: ClockReading)
         -> Update?
     {
@@ -124,8 +127,15 @@ package struct Learner: Sendable {
         {
             return nil
         }
-        guard let update = self.decode(register, accepted, over: existing, at: now) else {
-            return nil
+        let update: Update
+        do {
+            update = try self.decode(register, accepted, over: existing, at: now)
+            if !self.unreadable.isEmpty { self.unreadable.remove(register) }
+        } catch {
+            // mutant p20UnreadableIsLearned: if register.isKeyOrEntry { return nil }
+            self.removeDecoded(register, existing)
+            self.unreadable.insert(register)
+            update = .unreadable(register)
         }
         if let existing { self.digest[bucket] ^= Self.mix(hash, existing.ballot) }
         self.digest[bucket] ^= Self.mix(hash, accepted.ballot)
@@ -155,15 +165,20 @@ package struct Learner: Sendable {
         guard let existing = self.slots[bucket][register] else { return false }
         self.digest[bucket] ^= Self.mix(register.stableHash, existing.ballot)
         self.slots[bucket][register] = nil
+        self.unreadable.remove(register)
+        self.removeDecoded(register, existing)
+        return true
+    }
+
+    private mutating func removeDecoded(_ register: RegisterID, _ existing: Slot?) {
         self.tombstones.remove(register)
         if let entry = EntryID(register) {
             self.dependencies.update(
-                entry, existing.entry?.record.bindings, EntryLifetimeBindings())
-        } else if let key = try? Key(register.key) {
+                entry, existing?.entry?.record.bindings, EntryLifetimeBindings())
+        } else if let key = register.jobKey {
             self.dependencies.remove(key, self.keys[key]?.record)
             self.keys[key] = nil
         }
-        return true
     }
 
     /// Returns the update for a deletion whose tombstone was collected before this host learned it
@@ -179,7 +194,7 @@ package struct Learner: Sendable {
                 entry, before: learned.record,
                 now: Chosen(record: tombstone, ballot: learned.ballot, learnedAt: now.clocks))
         }
-        guard let key = try? Key(register.key), let learned = self.keys[key] else { return nil }
+        guard let key = register.jobKey, let learned = self.keys[key] else { return nil }
         var tombstone = KeyRecord()
         tombstone.token = learned.record.token
         return .key(
@@ -192,12 +207,12 @@ package struct Learner: Sendable {
 
     private mutating func decode(
         _ register: RegisterID, _ accepted: Accepted, over existing: Slot?, at now: ClockReading
-    ) -> Update? {
+    ) throws -> Update {
         switch register.bucket {
         case RegisterID.keyBucket:
-            guard let key = try? Key(register.key),
-                let record = try? self.keyDecoder.decodeAndCache(accepted.value)
-            else { return nil }
+            let (key, record) = (
+                try Key(register.key), try self.keyDecoder.decodeAndCache(accepted.value)
+            )
             let before = self.keys[key]
             let learned = Chosen(
                 record: record, ballot: accepted.ballot,
@@ -207,28 +222,25 @@ package struct Learner: Sendable {
             self.dependencies.update(key, before?.record, record)
             return .key(key, before: before?.record, now: learned)
         case RegisterID.sessionBucket:
-            guard let host = try? HostName(register.key),
-                let record = try? SessionRecord(bytes: accepted.value)
-            else { return nil }
+            let (host, record) = (
+                try HostName(register.key), try SessionRecord(bytes: accepted.value)
+            )
             let before = self.sessions[host]?.record
             let learned = Chosen(record: record, ballot: accepted.ballot, learnedAt: now)
             self.sessions[host] = learned
             self.dependencies.services.update(host, record)
             return .session(host, before: before, now: learned)
         case RegisterID.hostBucket:
-            guard let host = try? HostName(register.key),
-                let record = try? HostRecord(bytes: accepted.value)
-            else { return nil }
+            let (host, record) = (try HostName(register.key), try HostRecord(bytes: accepted.value))
             let before = self.hosts[host]?.record
             let learned = Chosen(record: record, ballot: accepted.ballot, learnedAt: now)
             self.hosts[host] = learned
             return .host(host, before: before, now: learned)
         case RegisterID.configurationBucket:
-            return (try? ClusterConfiguration(bytes: accepted.value)).map { .nextConfiguration($0) }
+            return .nextConfiguration(try ClusterConfiguration(bytes: accepted.value))
         default:
-            guard let entry = EntryID(register),
-                let record = try? EntryRecord(bytes: accepted.value)
-            else { return nil }
+            guard let entry = EntryID(register) else { throw WireFormatError.unknown }
+            let record = try EntryRecord(bytes: accepted.value, of: register)
             let before = existing?.entry?.record
             let learned = Chosen(record: record, ballot: accepted.ballot, learnedAt: now)
             if record.hasBindings || before?.hasBindings == true {
@@ -239,10 +251,8 @@ package struct Learner: Sendable {
     }
 
     /// Decodes any key record, and reuses what the learner has already decoded of it.
-    ///
-    /// - Returns: `nil` if the record cannot be decoded.
-    func keyRecord(_ accepted: Accepted) -> KeyRecord? {
-        try? self.keyDecoder.decode(accepted.value)
+    func keyRecord(_ accepted: Accepted?) -> Stored<KeyRecord> {
+        self.keyDecoder.read(accepted?.value)
     }
 
     func ballot(of register: RegisterID) -> Ballot? {
@@ -441,10 +451,14 @@ package struct LearnerCursor: Hashable, Sendable {
 }
 
 extension RegisterID {
-    /// Whether the register stores a key or an entry.
+    /// Whether the register stores a key or an entry, even of a later release, and not membership or leases.
     ///
     /// Only the voters and the hosts involved need such a record.
-    var isKeyOrEntry: Bool { self.bucket == Self.keyBucket || self.isEntry }
+    var isKeyOrEntry: Bool {
+        self.bucket == Self.keyBucket || self.isEntry
+            || self.bucket != Self.sessionBucket && self.bucket != Self.hostBucket
+                && self.bucket != Self.configurationBucket
+    }
 }
 
 extension Learner.Update {
@@ -454,7 +468,7 @@ extension Learner.Update {
         case .key(_, _, let now): now.record.isEmpty
         case .entry(_, _, let now): now.record.isEmpty
         // These records are permanent: a removed host must not return, and epochs must not restart.
-        case .session, .host, .nextConfiguration: false
+        case .session, .host, .nextConfiguration, .unreadable: false
         }
     }
 
@@ -462,7 +476,7 @@ extension Learner.Update {
         switch self {
         case .key(_, let before, _): before?.isEmpty == true
         case .entry(_, let before, _): before?.isEmpty == true
-        case .session, .host, .nextConfiguration: false
+        case .session, .host, .nextConfiguration, .unreadable: false
         }
     }
 }

@@ -88,6 +88,7 @@ extension Node {
         case .host(let host, let before, let now):
             self.didLearnHost(host, before, now.record, isOld: isOld)
         case .nextConfiguration(let next): self.seal(for: next)
+        case .unreadable(let register): self.didLearnUnreadable(register)
         case .session(let host, let before, let now):
             self.updateMembers(host)
             self.placementVersion += 1
@@ -104,6 +105,20 @@ extension Node {
             if self.outbox.timers.isSet(.reconcileVoters) {
                 self.outbox.setTimer(.reconcileVoters, within: .milliseconds(100))
             }
+        }
+    }
+
+    /// Stops acting on a key or an entry, or stops this host if all work depends on the record (P20).
+    private mutating func didLearnUnreadable(_ register: RegisterID) {
+        guard register.isKeyOrEntry else {
+            return self.outbox.add(.halt(.unreadableRecord(register)))
+        }
+        self.cancelWork(on: register)
+        guard let key = register.jobKey else { return }
+        // A waiter would never see its grant, so it asks again and is refused.
+        for nonce in self.locks.attempts.nonces(for: key)
+        where self.locks.attempts[nonce]?.isWaiting == true {
+            self.outbox.setTimer(.lockAttempt(nonce), within: .zero)
         }
     }
 

@@ -136,17 +136,22 @@ extension Node {
         guard !dropped.isEmpty else { return }
         for register in dropped {
             self.antiEntropy.cancelRead(of: register)
-            if let entry = EntryID(register) {
-                self.outbox.timers.cancel(.entryExpiry(entry))
-            } else if let key = try? Key(register.key) {
-                self.activeKeys.remove(key)
-                self.claimShares.remove(key)
-                self.outbox.timers.cancel(.claim(key))
-                self.outbox.timers.cancel(.advanceLock(key))
-                self.calendars.setSchedule(key, of: nil, &self.outbox)
-            }
+            self.cancelWork(on: register)
         }
         self.outbox.add(.evicted(dropped))
+    }
+
+    /// Cancels the timers of a key or an entry whose record is no longer at hand.
+    mutating func cancelWork(on register: RegisterID) {
+        if let entry = EntryID(register) {
+            self.outbox.timers.cancel(.entryExpiry(entry))
+        } else if let key = register.jobKey {
+            self.activeKeys.remove(key)
+            self.claimShares.remove(key)
+            self.outbox.timers.cancel(.claim(key))
+            self.outbox.timers.cancel(.advanceLock(key))
+            self.calendars.setSchedule(key, of: nil, &self.outbox)
+        }
     }
 
     // MARK: As a voter

@@ -108,9 +108,11 @@ extension Node {
     }
 
     private static func isTombstone(_ register: RegisterID, _ value: [UInt8]) -> Bool {
-        if register.isEntry { return (try? EntryRecord(bytes: value))?.isEmpty ?? false }
-        guard register.bucket == RegisterID.keyBucket else { return false }
-        return (try? KeyRecord(bytes: value))?.isEmpty ?? false
+        switch RegisterContent(register, value, KeyRecordDecoder()) {
+        case .key(let record): record?.isEmpty == true
+        case .entry(let record): record?.isEmpty == true
+        case .session, .host, .nextConfiguration, .unreadable: false
+        }
     }
 
     /// Returns whether the cached record of a register predates this voter's version and has no

@@ -229,8 +229,11 @@ extension LockAttempt {
             // The attempt's session has ended, so the attempt is retried under the next session.
             return .retry(after: Self.retryDelay)
         case .refused(.key(let reason), let accepted):
-            let record = accepted.flatMap { try? KeyRecord(bytes: $0.value) }
-            return .refused(LockRefusal(reason, record))
+            switch Stored<KeyRecord>(accepted?.value) {
+            case .present(let record): return .refused(LockRefusal(reason, record))
+            case .absent: return .refused(LockRefusal(reason, nil))
+            case .unreadable: return .refused(.unsupportedFormat)
+            }
         case .refused: return .refused(.unsupportedFormat)
         case .unknown:
             // C2: the entry may still appear in the record, and must then be used or released.

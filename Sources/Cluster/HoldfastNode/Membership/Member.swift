@@ -67,4 +67,13 @@ extension Member {
         try input.finishWithUnknownFields()
         return members
     }
+
+    /// A stored member list.
+    package struct List: StoredRecord {
+        package let members: [Member]
+
+        package init(bytes: [UInt8]) throws(WireFormatError) {
+            self.members = try Member.list(bytes: bytes)
+        }
+    }
 }

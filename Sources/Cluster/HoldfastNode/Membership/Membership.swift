@@ -53,11 +53,17 @@ struct Membership: Sendable {
     init(settings: NodeSettings, restoring durable: DurableAcceptorState) {
         self.settings = settings
         self.acceptor = durable.acceptor
-        self.configuration = durable.configuration.flatMap {
-            try? ClusterConfiguration(bytes: $0)
+        let stored = Result {
+            (
+                try durable.configuration.map { try ClusterConfiguration(bytes: $0) },
+                try durable.members.map { try Member.list(bytes: $0) } ?? []
+            )
         }
-        self.isReadable = durable.configuration == nil || self.configuration != nil
-        self.members = durable.members.flatMap { try? Member.list(bytes: $0) } ?? []
+        switch stored {
+        case .success(let (configuration, members)):
+            (self.configuration, self.members, self.isReadable) = (configuration, members, true)
+        case .failure: (self.configuration, self.members, self.isReadable) = (nil, [], false)
+        }
         self.activateMembers()
     }
 

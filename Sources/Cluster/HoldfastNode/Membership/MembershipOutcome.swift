@@ -64,6 +64,8 @@ package enum MembershipRefusal: Hashable, Sendable {
     case nameTaken(HostName)
     /// The given host runs an earlier release that could not decode the change.
     case outdatedRelease(HostName)
+    /// This release cannot decode a record that the request would have to rewrite (P20).
+    case unreadableRecord(RegisterID)
     /// The given host is reachable, so it cannot be replaced or declared lost.
     case hostIsAlive(HostName)
     /// The host's data directory was removed from the cluster and can never be readmitted.

@@ -389,7 +389,9 @@ extension Node {
     /// Starts the TTLs of transferred values, for a voter that keeps its other TTL timers (C5).
     private mutating func startTTLs(of rows: [RegisterRow]) {
         for row in rows where row.register.isEntry {
-            guard let record = try? EntryRecord(bytes: row.accepted.value) else { continue }
+            guard case .present(let record) = Stored<EntryRecord>(row.accepted.value) else {
+                continue
+            }
             self.ttlTracker.didAccept(
                 record, over: self.acceptedEntry(row.register), of: row.register,
                 at: self.now.clocks)
@@ -400,7 +402,7 @@ extension Node {
     ///
     /// The acceptor then behaves as it does after a restart (P5, M8).
     mutating func didActivate(_ activation: Reconfiguration.Activation) {
-        guard let configuration = self.configuration else { return }
+        guard let configuration = self.configuration, self.verifySessionRows() else { return }
         if let sessions = activation.sessions {
             // mutant m6CopiedCloseWithSameVoters: ()
             self.sessionVoter.activate(with: sessions)
@@ -476,13 +478,26 @@ extension Node {
     private static func sessions(in rows: [RegisterRow]) -> [HostName: SessionRecord] {
         var sessions: [HostName: SessionRecord] = [:]
         for row in rows where row.register.bucket == RegisterID.sessionBucket {
-            guard let host = try? HostName(row.register.key) else { continue }
-            sessions[host] = try? SessionRecord(bytes: row.accepted.value)
+            guard let host = try? HostName(row.register.key),
+                case .present(let record) = Stored<SessionRecord>(row.accepted.value)
+            else { continue }
+            sessions[host] = record
         }
         return sessions
     }
 
-    /// Returns the newest session records that an acceptor has accepted.
+    /// Stops this voter and returns `false` if a session's row is unreadable, because it may be a close (P20, S2).
+    mutating func verifySessionRows() -> Bool {
+        for register in self.acceptor.registers(
+            of: RegisterID.sessionBucket, after: nil, limit: .max)
+        where Stored<SessionRecord>(self.acceptor.read(register).accepted?.value).isUnreadable {
+            self.outbox.add(.halt(.unreadableRecord(register)))
+            return false
+        }
+        return true
+    }
+
+    /// Returns the newest session records that an acceptor has accepted, which `verifySessionRows` must check.
     static func sessions(of acceptor: Acceptor) -> [HostName: SessionRecord] {
         var sessions: [HostName: SessionRecord] = [:]
         // S2 needs every record. Sessions of former hosts are never deleted (X2).
@@ -491,9 +506,8 @@ extension Node {
         let registers = acceptor.registers(of: RegisterID.sessionBucket, after: nil, limit: limit)
         for register in registers {
             guard let host = try? HostName(register.key),
-                let record = (acceptor.read(register).accepted?.value).flatMap({
-                    try? SessionRecord(bytes: $0)
-                })
+                case .present(let record) = Stored<SessionRecord>(
+                    acceptor.read(register).accepted?.value)
             else { continue }
             sessions[host] = record
         }

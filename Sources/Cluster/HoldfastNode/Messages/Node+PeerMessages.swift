@@ -254,9 +254,12 @@ extension Node {
             self.outbox.send(
                 .forwardResponse(attempt: attempt, isQueued ? .queued : .unknown), to: host)
         case .preExpire(let attempt, let entry, let token):
-            let isGranted = !self.ttlTracker.refusesExpiry(
-                of: entry.register, token: token, accepted: self.acceptedEntry(entry.register),
-                at: self.now.clocks)
+            let stored = Stored<EntryRecord>(self.acceptor.read(entry.register).accepted?.value)
+            let isGranted =
+                !stored.isUnreadable
+                && !self.ttlTracker.refusesExpiry(
+                    of: entry.register, token: token, accepted: self.acceptedEntry(entry.register),
+                    at: self.now.clocks)
             self.reply(.preExpireResponse(attempt: attempt, isGranted), to: host)
         case .preExpireResponse(let attempt, let isGranted):
             if isGranted { self.handleExpiryPreVote(attempt, from: host) }
@@ -339,6 +342,10 @@ extension Node {
         isChosen: Bool = false, from host: HostName
     ) {
         let session = self.proposedSession(register, proposal)
+        // P20: an unreadable session record may be an expiry.
+        if session == nil, register.bucket == RegisterID.sessionBucket {
+            return self.outbox.send(.nack(attempt: attempt, promised: nil), to: host)
+        }
         if let (owner, record) = session, case .closed(.expired) = record.phase,
             self.acceptor.acceptedBallot(of: register) != proposal.ballot,
             self.sessionVoter.refusesExpiry(of: owner, epoch: record.epoch, at: self.now.clocks)
@@ -346,7 +353,7 @@ extension Node {
             self.outbox.send(.nack(attempt: attempt, promised: nil), to: host)
             return
         }
-        let entry = register.isEntry ? try? EntryRecord(bytes: proposal.value) : nil
+        let entry = register.isEntry ? Self.timedEntry(proposal) : nil
         let hasTTL = entry?.hasBindings == true && entry?.bindings.timeToLive != nil
         // Only a timer that may keep running depends on the previous record.
         let before = hasTTL ? self.acceptedEntry(register) : nil
@@ -402,7 +409,12 @@ extension Node {
     }
 
     func acceptedEntry(_ register: RegisterID) -> EntryRecord? {
-        self.acceptor.read(register).accepted.flatMap { try? EntryRecord(bytes: $0.value) }
+        self.acceptor.read(register).accepted.flatMap(Self.timedEntry)
+    }
+
+    /// Decodes an entry for its TTL timer, which an unreadable one lacks because it never expires here (P20).
+    private static func timedEntry(_ accepted: Accepted) -> EntryRecord? {
+        do { return try EntryRecord(bytes: accepted.value) } catch { return nil }
     }
 
     private func proposedSession(
@@ -410,7 +422,7 @@ extension Node {
     ) -> (HostName, SessionRecord)? {
         guard register.bucket == RegisterID.sessionBucket,
             let host = try? HostName(register.key),
-            let record = try? SessionRecord(bytes: proposal.value)
+            case .present(let record) = Stored<SessionRecord>(proposal.value)
         else { return nil }
         return (host, record)
     }

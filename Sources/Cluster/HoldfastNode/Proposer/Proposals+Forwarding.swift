@@ -17,6 +17,7 @@ extension Proposals {
         let (register, detector, now) = (
             self.states.keys[index], view.failureDetector, outbox.now.clocks
         )
+        guard !view.learner.unreadable.contains(register) else { return }
         let primary = view.primary(of: register) {
             // mutant p14PrimaryIsResponsive: !$0.text.isEmpty
             detector.overdue($0, at: now) < detector.responseTimeout(of: $0)
@@ -97,6 +98,13 @@ extension Proposals {
                 self.recordPrimaryBallot(accepted.ballot, of: forward.register, outbox)
             }
             (result, newest) = (.refused(.entry(refusal), accepted), accepted)
+        }
+        switch result {
+        case .chosen(let accepted), .refused(_, let accepted?):
+            // P20: a primary of a later release may have applied the change, so it must not be refused.
+            let content = RegisterContent(forward.register, accepted.value, view.learner.keyDecoder)
+            if content.isUnreadable { return self.reclaim(attempt, view, &outbox) }
+        case .refused, .unknown, .notProposed: break
         }
         _ = self.forwards.remove(attempt, &outbox)
         let finished = Output.finished(forward.change.origin, result)

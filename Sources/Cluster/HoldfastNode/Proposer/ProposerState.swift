@@ -67,7 +67,7 @@ package enum RegisterChangeOutcome: Hashable, Sendable {
 /// Identifies the operation that requested a change or read, so that the outcome can be routed back
 /// to it.
 enum ProposalOrigin: Equatable, Sendable {
-    case request(RequestID)
+    case request(RequestID, Key)
     case claim(Key, Nonce)
     case started(Key)
     case free(Key, Token)
@@ -84,7 +84,7 @@ enum ProposalOrigin: Equatable, Sendable {
     case refresh(RegisterID, cached: Ballot?)
     case lock(Key, Nonce, LockProposalKind)
     case forwarded(HostName, attempt: UInt64)
-    case entryRequest(RequestID)
+    case entryRequest(RequestID, EntryID)
     case deleteEntry(EntryID, Token)
     case readHolding(EntryBoundKeyHolding)
     /// A change of a host record that a user requested.
@@ -153,11 +153,13 @@ package struct PendingChange: Equatable, Sendable {
     /// - Returns: `unknown` if the record's recent writers do not tell.
     func resolve(in found: Accepted, of register: RegisterID, proposer: UInt64) -> Resolution {
         // mutant p9NonceIsRecognized: return .unknown
-        guard let first = self.proposals.first,
-            let writers = register.isEntry
-                ? (try? EntryRecord(bytes: found.value))?.writers
-                : (try? KeyRecord(bytes: found.value))?.writers
-        else { return .unknown }
+        guard let first = self.proposals.first else { return .unknown }
+        let writers: RecentWriters
+        switch RegisterContent(register, found.value, KeyRecordDecoder()) {
+        case .key(let record?): writers = record.writers
+        case .entry(let record?): writers = record.writers
+        case .key, .entry, .session, .host, .nextConfiguration, .unreadable: return .unknown
+        }
         let last = writers.lastCounter(of: proposer)
         if last.isExact, let proposal = self.proposals.first(where: { $0.counter == last.counter })
         {

@@ -31,15 +31,6 @@ package struct RegisterChangeBatcher {
         let needsCounterAbove: UInt64?
     }
 
-    private enum Content {
-        case key(KeyRecord?)
-        case session(SessionRecord?)
-        case entry(EntryRecord?)
-        case host(HostRecord?)
-        case nextConfiguration(ClusterConfiguration?)
-        case undecodable
-    }
-
     private let register: RegisterID
     private let found: Accepted?
     private let isChosen: Bool
@@ -47,7 +38,7 @@ package struct RegisterChangeBatcher {
     /// The base counter of the latest recovery (R7), or 0 if the cluster was never recovered.
     private let recoveryBase: Token
     private let keyDecoder: KeyRecordDecoder
-    private var content: Content
+    private var content: RegisterContent
     /// The encoding of `content`, if validating the last change has produced it.
     private var contentBytes: [UInt8]?
     private var didChangeToken = false
@@ -83,31 +74,7 @@ package struct RegisterChangeBatcher {
         self.found = found
         self.isChosen = isChosen
         self.ballot = ballot
-        self.content = Self.decode(register, found, keyDecoder)
-    }
-
-    private static func decode(
-        _ register: RegisterID, _ found: Accepted?, _ keyDecoder: KeyRecordDecoder
-    ) -> Content {
-        do {
-            switch register.bucket {
-            case RegisterID.keyBucket:
-                return .key(try found.map { try keyDecoder.decode($0.value) })
-            case RegisterID.sessionBucket:
-                return .session(try found.map { try SessionRecord(bytes: $0.value) })
-            case RegisterID.hostBucket:
-                return .host(try found.map { try HostRecord(bytes: $0.value) })
-            case RegisterID.configurationBucket:
-                return .nextConfiguration(
-                    try found.map { try ClusterConfiguration(bytes: $0.value) })
-            default:
-                guard register.isEntry else { return .undecodable }
-                return .entry(try found.map { try EntryRecord(bytes: $0.value) })
-            }
-        } catch {
-            // The record has a newer format, so no change may be applied to it.
-            return .undecodable
-        }
+        self.content = RegisterContent(register, found?.value, keyDecoder)
     }
 
     package var draft: Draft {
@@ -121,30 +88,29 @@ package struct RegisterChangeBatcher {
 
     var encoded: [UInt8] { self.contentBytes ?? self.encode(self.content) }
 
-    private func encode(_ content: Content) -> [UInt8] {
+    private func encode(_ content: RegisterContent) -> [UInt8] {
         switch content {
         case .key(let record): (record ?? KeyRecord()).bytes
         case .session(let record): record.map { $0.bytes } ?? []
         case .entry(let record): (record ?? EntryRecord()).bytes
         case .host(let record): record.map { $0.bytes } ?? []
         case .nextConfiguration(let configuration): configuration.map { $0.bytes } ?? []
-        case .undecodable: self.found?.value ?? []
+        case .unreadable: self.found?.value ?? []
         }
     }
 
     /// Encodes a record, or returns `nil` unless every host could decode, send and back it up (P1).
     ///
     /// An undecodable record would block its register, every backup and every reconfiguration.
-    private func storableBytes(of content: Content) -> [UInt8]? {
+    private func storableBytes(of content: RegisterContent) -> [UInt8]? {
         let bytes = self.encode(content)
         return self.isStorable(bytes) ? bytes : nil
     }
 
     private func isStorable(_ bytes: [UInt8]) -> Bool {
         guard bytes.count <= Limits.recordBytes else { return false }
-        let proposal = Accepted(ballot: self.ballot, value: bytes)
-        switch Self.decode(self.register, proposal, self.keyDecoder) {
-        case .undecodable: return false
+        switch RegisterContent(self.register, bytes, self.keyDecoder) {
+        case .unreadable: return false
         case .key(let record) where bytes.count > Limits.jobBytes:
             // The rest of the record is reserved for the holder and the history.
             // mutant p1JobReservesSpace: return true
@@ -153,7 +119,7 @@ package struct RegisterChangeBatcher {
         }
     }
 
-    private mutating func replaceContent(with content: Content, bytes: [UInt8]?) {
+    private mutating func replaceContent(with content: RegisterContent, bytes: [UInt8]?) {
         self.content = content
         self.contentBytes = bytes
         self.didChange = true
@@ -186,7 +152,7 @@ package struct RegisterChangeBatcher {
         switch self.content {
         case .key, .entry: true
         // An old proposal to a session register is harmless whenever it is chosen (S2 °).
-        case .session, .host, .nextConfiguration, .undecodable: self.found != nil
+        case .session, .host, .nextConfiguration, .unreadable: self.found != nil
         }
     }
 
@@ -210,7 +176,12 @@ package struct RegisterChangeBatcher {
         case (.rewrite, _):
             self.mustWrite = self.mustWrite || self.found != nil
             return .alreadyApplied
-        case (_, .undecodable): return .refused(.unsupportedFormat)
+        case (_, .unreadable):
+            // P20: the record may include an earlier proposal of this change.
+            // mutant p20ProposedChangeIsUnknown: false
+            guard pending.firstProposed != nil else { return .refused(.unsupportedFormat) }
+            self.indeterminate.append(pending.id)
+            return .deferred
         case (.key(let change), .key(let record)):
             return self.apply(
                 change.afterRecovery(base: self.recoveryBase), pending, record, isClosed)

@@ -47,6 +47,12 @@ extension Node {
         if let refusal = self.refusal(toRecoverWithout: lost, configuration) {
             return self.recovery.abort(refusal, &self.outbox)
         }
+        // P20: work that cannot be put on hold would run again after an upgrade.
+        if let register = self.acceptor.unreadableRegister
+            ?? recovery.rows.merged.first(where: { !$0.key.isReadable($0.value.value) })?.key
+        {
+            return self.recovery.abort(.unreadableRecord(register), &self.outbox)
+        }
         let base: Token
         do {
             var preview = self.recoveryPreview
@@ -133,6 +139,10 @@ extension Node {
         invariant(
             self.now.clocks.voterElapsed(since: start) >= configuration.longestLeaseDuration,
             "R2, R4: a recovered voter has waited out the longest lease")
+        // A later release may have begun this recovery.
+        if let register = self.acceptor.unreadableRegister {
+            return self.outbox.add(.halt(.unreadableRecord(register)))
+        }
         // mutant r1CountersStartAtBase: self.acceptor.highestCounter + 1
         let base = origin.base
         // The duration of the wait also serves as the margin for clocks that were ahead of the

@@ -59,6 +59,9 @@ package struct RecoveryPreviewSnapshot: Sendable {
     /// The latest time in the surviving data that is known without scanning the rows.
     var knownTime: WallTime
 
+    /// A record that this release cannot read, and which therefore prevents a recovery (P20).
+    package var unreadableRegister: RegisterID? { self.acceptor.unreadableRegister }
+
     /// Computes the base counter of a recovery (R7).
     ///
     /// The work grows with the number of rows.
@@ -90,8 +93,10 @@ extension RegisterRow {
     ///
     /// The write times of entries are ignored, because each comes from the clock of a single host.
     package var recordedTime: WallTime? {
-        guard self.register.bucket == RegisterID.keyBucket else { return nil }
-        return (try? KeyRecord(bytes: self.accepted.value))?.schedule?.decidedThrough
+        guard self.register.bucket == RegisterID.keyBucket,
+            case .present(let record) = Stored<KeyRecord>(self.accepted.value)
+        else { return nil }
+        return record.schedule?.decidedThrough
     }
 }
 

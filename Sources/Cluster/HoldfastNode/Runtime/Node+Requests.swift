@@ -28,7 +28,7 @@ extension Node {
             //   if let known = self.learner.keys[key] {
             //       return self.outbox.add(.respond(id, .chosen(known.record))) }
             if !self.isVoter { self.subscription.recordRead(key, self.outbox) }
-            self.read(.key(key), for: .request(id), within: self.requestTimeout)
+            self.read(.key(key), for: .request(id, key), within: self.requestTimeout)
         case .change(let key, .declare(let spec)) where spec.schedule != nil:
             self.declareScheduled(.declare(spec), key, id)
         case .change(let key, .update(let update)) where update.spec?.schedule != nil:
@@ -41,7 +41,8 @@ extension Node {
             //   if let known = self.learner.entries[entry] {
             //       return self.outbox.add(.respond(id, .entry(known.record, nil))) }
             self.read(
-                entry.register, for: .entryRequest(id), within: timeout ?? self.requestTimeout)
+                entry.register, for: .entryRequest(id, entry),
+                within: timeout ?? self.requestTimeout)
         case .syncAll: self.syncAll(id)
         case .listKeys:
             self.keyScans.start(for: id, within: self.requestTimeout, configuration, &self.outbox)
@@ -75,7 +76,7 @@ extension Node {
                 case .delete(let deletion): .delete(deletion, request: nonce)
                 }
             self.submit(
-                .entry(entryChange), to: entry.register, for: .entryRequest(id),
+                .entry(entryChange), to: entry.register, for: .entryRequest(id, entry),
                 within: timeout ?? self.requestTimeout)
         }
     }
@@ -89,7 +90,7 @@ extension Node {
                     request: nonce, at: now, isTimeConfirmed: self.clock.isConfirmed(at: self.now)))
         }
         self.submit(
-            .key(keyChange), to: .key(key), for: .request(id),
+            .key(keyChange), to: .key(key), for: .request(id, key),
             within: self.requestTimeout)
     }
 
@@ -108,8 +109,8 @@ extension Node {
     /// Routes the outcome of a change or read to the component or client that requested it.
     mutating func deliverOutcome(_ origin: ProposalOrigin, _ outcome: RegisterChangeOutcome) {
         switch origin {
-        case .request(let id):
-            self.outbox.add(.respond(id, self.response(to: outcome)))
+        case .request(let id, let key):
+            self.outbox.add(.respond(id, self.response(to: outcome, of: key)))
         case .claim(let key, let nonce): self.didClaim(key, nonce, outcome)
         case .free(let key, let token): self.didFree(key, token, outcome)
         case .readSession, .openSession, .writeBackSession, .releaseSession:
@@ -137,8 +138,8 @@ extension Node {
             case .refused, .unknown, .notProposed: break
             }
         case .forwarded(let host, let attempt): self.respondToForward(outcome, host, attempt)
-        case .entryRequest(let id):
-            self.outbox.add(.respond(id, Self.entryResponse(to: outcome)))
+        case .entryRequest(let id, let entry):
+            self.outbox.add(.respond(id, Self.entryResponse(to: outcome, of: entry.register)))
         case .deleteEntry(let entry, let token): self.didProposeDeletion(entry, token, outcome)
         case .readHolding(let bound): self.didReadHolding(bound, outcome)
         case .hostRequest(let id): self.didChangeHost(id, outcome)
@@ -167,33 +168,41 @@ extension Node {
         }
     }
 
-    private func response(to outcome: RegisterChangeOutcome) -> NodeResponse {
+    private func response(to outcome: RegisterChangeOutcome, of key: Key) -> NodeResponse {
+        let (found, refusal): (Accepted?, KeyRecordChange.Refusal?)
         switch outcome {
-        case .chosen(let accepted):
-            return .chosen(self.learner.keyRecord(accepted))
-        case .refused(.key(let refusal), let accepted):
-            return .refused(refusal, accepted.flatMap(self.learner.keyRecord))
+        case .chosen(let accepted): (found, refusal) = (accepted, nil)
+        case .refused(.key(let reason), let accepted): (found, refusal) = (accepted, reason)
         case .refused(.identity, nil): return .chosen(nil)
-        case .refused: return .unknown
-        case .unknown: return .unknown
+        case .refused(.unsupportedFormat, _): return .unreadable(.key(key))
+        case .refused, .unknown: return .unknown
         case .notProposed: return .noQuorum
+        }
+        switch self.learner.keyRecord(found) {
+        case .present(let record): return refusal.map { .refused($0, record) } ?? .chosen(record)
+        case .absent: return refusal.map { .refused($0, nil) } ?? .chosen(nil)
+        // mutant p20AnswerNamesRecord: .chosen(nil)
+        case .unreadable: return .unreadable(.key(key))
         }
     }
 
-    private static func entryResponse(to outcome: RegisterChangeOutcome) -> NodeResponse {
-        switch outcome {
-        case .chosen(let accepted):
-            // A record in a newer format cannot be interpreted.
-            guard let record = try? EntryRecord(bytes: accepted.value) else {
-                return .unknown
+    private static func entryResponse(to outcome: RegisterChangeOutcome, of register: RegisterID)
+        -> NodeResponse
+    {
+        do {
+            switch outcome {
+            case .chosen(let accepted):
+                return .entry(try EntryRecord(bytes: accepted.value, of: register), nil)
+            case .refused(.entry(let refusal), let accepted):
+                return .entry(
+                    try accepted.map { try EntryRecord(bytes: $0.value, of: register) }, refusal)
+            case .refused(.identity, nil): return .entry(nil, nil)
+            case .refused(.unsupportedFormat, _): return .unreadable(register)
+            case .refused, .unknown: return .unknown
+            case .notProposed: return .noQuorum
             }
-            return .entry(record, nil)
-        case .refused(.entry(let refusal), let accepted):
-            return .entry(
-                accepted.flatMap { try? EntryRecord(bytes: $0.value) }, refusal)
-        case .refused(.identity, nil): return .entry(nil, nil)
-        case .refused, .unknown: return .unknown
-        case .notProposed: return .noQuorum
+        } catch {
+            return .unreadable(register)
         }
     }
 }

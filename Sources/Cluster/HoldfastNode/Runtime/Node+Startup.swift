@@ -8,6 +8,7 @@ extension Node {
             self.outbox.add(.halt(.unreadableConfiguration))
             return
         }
+        guard !self.isVoter || self.verifySessionRows() else { return }
         if let lost = self.rollbackDetector.lost, self.externalStore.areDisksAuthoritative {
             // No other host can supply the lost writes, so a single host must not continue.
             guard self.hosts.count > 1 else {

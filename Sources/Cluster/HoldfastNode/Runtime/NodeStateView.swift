@@ -98,16 +98,15 @@ struct NodeStateView {
         guard register.isKeyOrEntry else {
             return configuration.voter(host) == nil ? hosts.sorted() : self.hosts
         }
-        if register.isEntry {
-            let before = self.learner.entries[register]?.record.bindings
-            let now = try? EntryRecord(bytes: accepted.value).bindings
-            for bindings in [before, now].compactMap(\.self) {
-                hosts.formUnion(bindings.sessions.map(\.host))
+        switch RegisterContent(register, accepted.value, self.learner.keyDecoder) {
+        case .entry(let record):
+            for record in [self.learner.entries[register]?.record, record].compactMap(\.self) {
+                hosts.formUnion(record.bindings.sessions.map(\.host))
             }
-        } else {
-            let before = (try? Key(register.key)).flatMap { self.learner.keys[$0]?.record.hosts }
-            hosts.formUnion(before ?? [])
-            hosts.formUnion(self.learner.keyRecord(accepted)?.hosts ?? [])
+        case .key(let record):
+            hosts.formUnion(register.jobKey.flatMap { self.learner.keys[$0]?.record.hosts } ?? [])
+            hosts.formUnion(record?.hosts ?? [])
+        case .session, .host, .nextConfiguration, .unreadable: return self.hosts
         }
         return hosts.sorted()
     }
@@ -119,12 +118,13 @@ struct NodeStateView {
         if register.isEntry {
             // C22: a host takes a task for an idle slot as soon as it learns the assignment.
             guard register.bucket == BucketName.tasks.text,
-                let task = (try? EntryRecord(bytes: accepted.value))?.task, !task.isStaged
+                case .present(let record) = Stored<EntryRecord>(accepted.value),
+                let task = record.task, !task.isStaged
             else { return false }
             return task.assignedHost ?? localHost != localHost
         }
         guard register.bucket == RegisterID.keyBucket,
-            let record = self.learner.keyRecord(accepted)
+            case .present(let record) = self.learner.keyRecord(accepted)
         else { return true }
         if record.job != nil {
             // C20: only this host acts on its claim, and its launch should not compete with others.

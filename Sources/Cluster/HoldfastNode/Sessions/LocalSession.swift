@@ -195,10 +195,8 @@ struct LocalSession: Sendable {
         guard case .reading = self.phase else { return [] }
         switch outcome {
         case .chosen(let accepted):
-            guard let record = try? SessionRecord(bytes: accepted.value) else {
-                outbox.warnOnce("cannot read this host's lease record: unsupported format version")
-                break
-            }
+            // The learner stops the agent if the record is unreadable (P20).
+            guard case .present(let record) = Stored<SessionRecord>(accepted.value) else { break }
             // mutant s1PreviousIsClosed: true
             guard !record.isOpen else {
                 // S1, S12: the session is open, so this host waits until other hosts close it.
@@ -494,7 +492,7 @@ struct LocalSession: Sendable {
     mutating func handlePromisedRecord(_ newest: Accepted, _ outbox: inout Outbox) -> [Output] {
         // mutant s2ReportedCloseFences: false
         guard case .serving = self.phase,
-            let record = try? SessionRecord(bytes: newest.value)
+            case .present(let record) = Stored<SessionRecord>(newest.value)
         else { return [] }
         return self.retireIfClosed(by: record, &outbox)
     }
@@ -519,7 +517,7 @@ struct LocalSession: Sendable {
     ) -> [Output] {
         guard case .serving(let lease) = self.phase, lease.epoch == epoch, lease.nonce == nonce,
             case .chosen(let accepted) = outcome,
-            let record = try? SessionRecord(bytes: accepted.value)
+            case .present(let record) = Stored<SessionRecord>(accepted.value)
         else { return [] }
         return self.retireIfClosed(by: record, &outbox)
     }

@@ -157,4 +157,12 @@ extension EntryRecord {
     func nonce(at offset: Int) -> Nonce {
         Nonce(high: self.word(at: offset), low: self.word(at: offset + 8))
     }
+
+    /// Validates the record of a register, including the task in it, on which the node acts itself (P20).
+    package init(bytes: [UInt8], of register: RegisterID) throws(WireFormatError) {
+        try self.init(bytes: bytes)
+        // mutant p20TaskIsChecked: false
+        guard register.bucket == BucketName.tasks.text, let value = self.value else { return }
+        _ = try QueuedTask(bytes: value)
+    }
 }

@@ -8,7 +8,7 @@ package import HoldfastCore
 ///
 /// The record is a view of its encoding. It therefore shares one copy of the value with the
 /// acceptor, and decoding or copying it allocates nothing. Setting a field encodes the record again.
-package struct EntryRecord: Hashable, Sendable {
+package struct EntryRecord: StoredRecord, Hashable, Sendable {
     /// The encoded record: a format version, followed by the fields in order.
     package let bytes: [UInt8]
     /// The decoded bindings, or `nil` if there are none.
@@ -35,6 +35,13 @@ package struct EntryRecord: Hashable, Sendable {
     package var value: [UInt8]? {
         get { self.hasValue ? Array(self.bytes[self.valueRange]) : nil }
         set { self.fields.value = newValue }
+    }
+
+    /// Decodes the value of an internal entry, or returns `nil` if it has none of this type.
+    ///
+    /// Caches and responses contain no entry whose value is unreadable (P20).
+    package func value<Value: StoredRecord>(as type: Value.Type) -> Value? {
+        if case .present(let value) = Stored<Value>(self.value) { value } else { nil }
     }
 
     package var hasValue: Bool { self.bytes[Self.valueOffset] != 0 }

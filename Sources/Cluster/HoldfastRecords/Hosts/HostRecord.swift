@@ -3,7 +3,7 @@ package import HoldfastCore
 /// The replicated record of a host's membership and of the data directory that represents it (M4).
 ///
 /// The record is never garbage collected, so that a removed host cannot rejoin by itself.
-package struct HostRecord: Hashable, Sendable {
+package struct HostRecord: StoredRecord, Hashable, Sendable {
     package enum Status: UInt8, Hashable, Sendable, CaseIterable {
         case member = 1
         case removed = 2

@@ -20,6 +20,8 @@ package struct UnmetDependency: Hashable, Sendable {
         /// The dependency has failed and is not restarted.
         case failed
         case missing
+        /// A later release has written the dependency (P20).
+        case unreadable
         /// The dependency depends on the job in turn. The keys begin and end with the job.
         case cycle([Key])
     }
@@ -30,7 +32,7 @@ package struct UnmetDependency: Hashable, Sendable {
     /// Whether the dependency stays unmet until a user acts.
     package var needsOperator: Bool {
         switch self.reason {
-        case .stopped, .failed, .missing, .cycle, .tickFailed: true
+        case .stopped, .failed, .missing, .unreadable, .cycle, .tickFailed: true
         case .notReady, .notFinished, .awaitsTick, .notStarted, .tickInProgress: false
         }
     }
@@ -48,6 +50,7 @@ package struct UnmetDependency: Hashable, Sendable {
         case .stopped: "waiting for \(self.key), which is stopped"
         case .failed: "waiting for \(self.key), which has failed"
         case .missing: "waiting for \(self.key), which does not exist"
+        case .unreadable: "waiting for \(self.key), which only a newer version of Holdfast can read"
         case .cycle(let keys):
             "waiting for \(self.key) in a dependency cycle: "
                 + keys.prefix(20).map(\.text).joined(separator: " -> ")

@@ -5,7 +5,7 @@ package import HoldfastCore
 ///
 /// The chosen record is the only source of truth. An event that no chosen record shows is treated
 /// as if it had not happened.
-package struct KeyRecord: Hashable, Sendable {
+package struct KeyRecord: StoredRecord, Hashable, Sendable {
     /// The fencing token of the latest holding, which is the counter of the ballot that created the
     /// holding (P12).
     ///

@@ -48,4 +48,9 @@ package struct KeyRecordDecoder: Sendable {
             return try EncodedJobSpec(bytes: bytes)
         }
     }
+
+    package func read(_ bytes: [UInt8]?) -> Stored<KeyRecord> {
+        guard let bytes else { return .absent }
+        do { return .present(try self.decode(bytes)) } catch { return .unreadable }
+    }
 }

@@ -3,7 +3,7 @@ package import HoldfastCore
 /// The outcomes of a job's recent runs.
 ///
 /// It keeps the last 20 runs and all runs of the last two days, up to 300 in total.
-package struct RunHistoryRecord: Hashable, Sendable {
+package struct RunHistoryRecord: StoredRecord, Hashable, Sendable {
     private static let minimumRunCount = 20
     private static let retentionMilliseconds: Int64 = 2 * 86_400_000
     /// The maximum number of runs to keep.

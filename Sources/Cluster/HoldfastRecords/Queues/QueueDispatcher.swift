@@ -21,6 +21,8 @@ package struct QueueDispatcher: Sendable {
         package var isPaused = false
         /// The round trip to the farthest of `voters`, which lengthens the wait for a slot (C22).
         package var roundTrip = Duration.zero
+        /// Returns whether a record exists although `entry` and `slot` do not return it (P20).
+        package var isUnreadable: (RegisterID) -> Bool = { _ in false }
 
         /// Whether the queue may start tasks.
         var isActive: Bool {
@@ -207,7 +209,9 @@ package struct QueueDispatcher: Sendable {
     }
 
     private func slot(_ number: UInt16, _ snapshot: Snapshot) -> Slot? {
-        guard let key = TaskAttempt.key(of: number, in: self.name) else { return nil }
+        guard let key = TaskAttempt.key(of: number, in: self.name),
+            !snapshot.isUnreadable(.key(key))
+        else { return nil }
         let record = snapshot.slot(key)
         // R8: hosts may still know turns that the lost voters assigned, so new turns start above
         // them.

@@ -3,7 +3,7 @@ package import HoldfastCore
 /// A command that stays in a queue until it has run.
 ///
 /// It is stored as the value of a key-value entry (C11).
-package struct QueuedTask: Hashable, Sendable {
+package struct QueuedTask: StoredRecord, Hashable, Sendable {
     /// The only slot and turn in which a task may run next.
     package struct Assignment: Hashable, Sendable {
         package var slot: UInt16
@@ -325,7 +325,7 @@ package struct QueuedTask: Hashable, Sendable {
 
 extension EntryRecord {
     /// The entry's value decoded as a task, or `nil` if the value is not a task.
-    package var task: QueuedTask? { self.value.flatMap { try? QueuedTask(bytes: $0) } }
+    package var task: QueuedTask? { self.value(as: QueuedTask.self) }
 }
 
 extension ByteWriter {

@@ -19,7 +19,7 @@ package struct RateLimit: Hashable, Sendable, CustomStringConvertible {
 /// A sliding-window log of the permits that a queue's dispatchers have taken (C27).
 ///
 /// It is stored as one entry per queue, and changes only by compare-and-swap.
-package struct PermitLog: Hashable, Sendable {
+package struct PermitLog: StoredRecord, Hashable, Sendable {
     private struct Batch: Hashable, Sendable {
         /// The cluster time of the batch's latest permit.
         var time: WallTime
@@ -40,9 +40,9 @@ package struct PermitLog: Hashable, Sendable {
 
     package init() {}
 
-    /// Decodes the log in `record`, which is empty if the entry has no readable value.
+    /// Decodes the log in `record`, which is empty if the entry has no value.
     package init(_ record: EntryRecord?) {
-        self = record?.value.flatMap { try? PermitLog(bytes: $0) } ?? PermitLog()
+        self = record?.value(as: Self.self) ?? PermitLog()
     }
 
     package static func entry(of queue: Key) -> EntryID { EntryID(bucket: .permits, key: queue) }

@@ -57,14 +57,16 @@ package struct RecoveryRecordRewriter: Sendable {
 
     /// Returns the change to make to a row, and counts the row in `groups` if it is held.
     ///
-    /// A record that this release cannot decode is kept, because this release does not act on it
-    /// either.
+    /// No recovery proceeds with a row that this release cannot read, because it could not hold it (P20).
     package mutating func apply(to register: RegisterID, value: [UInt8]) -> Change {
-        if register.bucket == RegisterID.keyBucket, let record = try? KeyRecord(bytes: value) {
+        if register.bucket == RegisterID.keyBucket,
+            case .present(let record) = Stored<KeyRecord>(value)
+        {
             let held = self.hold(record, key: register.key)
             return held == record ? .keep : .replace(held.bytes)
         }
-        guard let entry = EntryID(register), let record = try? EntryRecord(bytes: value) else {
+        guard let entry = EntryID(register), case .present(let record) = Stored<EntryRecord>(value)
+        else {
             return .keep
         }
         // mutant r8InvitationsAreRevoked: false

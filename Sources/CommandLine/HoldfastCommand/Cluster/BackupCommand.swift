@@ -49,12 +49,25 @@ struct BackupCommand: ParsableCommand {
                         + "the output")
             }
             let backup = try client.run { try await $0.backup { Output.write($0) } }
-            return Output.error(Self.summary(backup, "standard output"))
+            Output.error(Self.summary(backup, "standard output"))
+            return Self.warnOfNewerRecords(client)
         }
         let file = try AtomicFileWriter(self.file)
         let backup = try client.run { try await $0.backup { try file.write($0) } }
         try file.commit()
         Output.line(Self.summary(backup, TerminalSanitizer.shellQuote(self.file)))
+        Self.warnOfNewerRecords(client)
+    }
+
+    private static func warnOfNewerRecords(_ client: HoldfastClient) {
+        for problem in (try? client.send(EndpointRequest(.status).with(.checkJobs, true)))?.problems
+            ?? [] where problem.kind == .recordUnreadable
+        {
+            Output.error(
+                TerminalSanitizer.sanitize(
+                    "warning: \(problem.text). The backup is complete, but restore it with that version"
+                ))
+        }
     }
 
     /// Returns a summary such as `backed up prod to prod.backup as of 2026-07-01 12:00:00: 1204

@@ -447,7 +447,11 @@ struct DrainCommand: ParsableCommand {
                 try client.wait { try await $0.hosts() }.hosts.first { $0.host == host }?.running
                 ?? 0
             if running == 0 || hasTimedOut {
-                let remaining = try client.send(.listKeys).keys.filter { key in
+                let keys = try client.send(.listKeys).keys
+                for key in keys {
+                    try key.requireReadable("\(host) is drained, but may not be empty")
+                }
+                let remaining = keys.filter { key in
                     key.host == host
                         || key.lock?.holders.contains { $0.host == host } == true
                 }

@@ -44,6 +44,9 @@ struct DiffCommand: ParsableCommand {
         let keys = try self.connection.client().keysWithDefinitions()
         let current = Dictionary(
             keys.map { (ByteEqualString($0.key), $0) }, uniquingKeysWith: { $1 })
+        for key in file.jobs.flatMap(\.spec.dependencies) {
+            try current[ByteEqualString(key.text)]?.requireReadable("cannot check the dependencies")
+        }
         try file.checkDependencies { key in
             current[ByteEqualString(key.text)]?.job.map { .init($0) } ?? .missing
         }

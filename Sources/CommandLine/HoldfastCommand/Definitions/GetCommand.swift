@@ -106,6 +106,7 @@ struct GetCommand: ParsableCommand {
                 $0.desiredState != .absent && !ReservedKeyPrefixes.contains($0.key)
             }
         }
+        for key in cached { try key.requireReadable("cannot get all jobs") }
         guard !self.stale else { return cached }
         // A job may have been deleted since it was listed. An empty list needs a quorum too.
         let keys = cached.isEmpty ? [ClusterAlerts.key.text] : cached.map(\.key)

@@ -65,6 +65,16 @@ struct JobRemovalPlan {
     init(_ inputs: JobsFileInputs, prunes: Bool, _ jobs: JobsFile, among keys: [KeyDocument]) throws
     {
         let declared = Set(jobs.jobs.map { ByteEqualString($0.key.text) })
+        // An unreadable job may belong to these files, or depend on a job that does.
+        for key in keys where !ReservedKeyPrefixes.contains(key.key) {
+            let isInstance =
+                (try? Key(key.key))?.template.flatMap { jobs.countedTemplates[$0] } != nil
+            guard prunes || isInstance || declared.contains(ByteEqualString(key.key)) else {
+                continue
+            }
+            try key.requireReadable(
+                prunes ? "cannot prune" : "cannot compare the jobs with the files")
+        }
         // The instances of a file that has moved are still in its old set.
         var sets = jobs.countedTemplates.mapValues { Set([inputs.sets[$0]]) }
         for key in keys where declared.contains(ByteEqualString(key.key)) {

@@ -183,6 +183,7 @@ final class EachRunner: Sendable {
                 try self.client.forEachPage(
                     of: EndpointRequest(.listKeys).with(.omitDefinitions, true), prefix: log.prefix
                 ) { jobs += $0 }
+                for job in jobs { try job.requireReadable("no line was started") }
                 // A copy or the original of this log may be in use, so its jobs are only awaited.
                 let keys = jobs.map(\.key).filter {
                     $0.hasPrefix(log.ownPrefix) && !deleted.contains($0)

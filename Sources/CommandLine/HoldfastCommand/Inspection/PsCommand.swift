@@ -63,6 +63,7 @@ struct PsCommand: ParsableCommand {
         var table = Self.table
         var isEmpty = true
         var hints: [String] = []
+        var unknown: [KeyDocument] = []
         let only = self.patterns.count == 1 ? self.patterns.first : nil
         try client.forEachPage(matching: only, in: states, withJobs: self.json) { page in
             let keys = page.filter { key in
@@ -70,6 +71,7 @@ struct PsCommand: ParsableCommand {
                     || !key.isClusterAlerts
                         && (self.patterns.isEmpty || self.patterns.contains { $0.matches(key.key) })
             }
+            unknown += keys.filter { $0.phase == .unknown }
             guard !self.json else {
                 all += keys
                 isEmpty = isEmpty && keys.isEmpty
@@ -88,6 +90,7 @@ struct PsCommand: ParsableCommand {
             JobRedactionNotice.printNotice(all)
         }
         for hint in hints { Output.error(TerminalSanitizer.sanitize(hint)) }
+        for key in unknown { try key.requireReadable("the list is incomplete") }
         if self.failed, !isEmpty { throw ExitCode(ExitStatusCode.negative.rawValue) }
         guard isEmpty, !self.json else { return }
         if self.failed { return Output.error("no failed jobs") }

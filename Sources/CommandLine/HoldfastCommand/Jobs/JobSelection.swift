@@ -45,6 +45,10 @@ struct JobSelection {
                 // Advice that names a job must not affect others, even if its name looks like a pattern.
                 let named = matches.filter { $0.key.utf8.elementsEqual(pattern.description.utf8) }
                 if named.isEmpty { self.isSingle = false }
+                for job in named.isEmpty ? matches : named {
+                    try job.requireReadable(
+                        "cannot \(verb) \(TerminalSanitizer.shellQuote(pattern.description))")
+                }
                 for job in named.isEmpty ? matches.filter(isSuitable) : named {
                     let key = try Key(job.key)
                     keys.append(key)

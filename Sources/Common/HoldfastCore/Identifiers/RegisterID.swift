@@ -50,6 +50,9 @@ package struct RegisterID: Hashable, Comparable, Sendable, CustomStringConvertib
         hasher.combine(ByteEqualString(self.key))
     }
 
+    /// The job or lock whose record this register has, or `nil` for any other register.
+    package var jobKey: Key? { self.bucket == Self.keyBucket ? try? Key(self.key) : nil }
+
     package var description: String { "\(self.bucket)/\(self.key)" }
 
     /// A 64-bit hash of the bucket and the key that is the same on every host and in every process.

@@ -85,8 +85,10 @@ struct MetadataTable {
             self.activeConfiguration = activeConfiguration
         }
         if let bytes = values[Name.dataMark.rawValue] {
-            guard let mark = try? ReplicaFreshnessMark(bytes: bytes) else {
-                throw .corrupt(path: database.path, detail: "the replication record is corrupt")
+            guard case .present(let mark) = Stored<ReplicaFreshnessMark>(bytes) else {
+                throw .corrupt(
+                    path: database.path,
+                    detail: "the replication record is corrupt, or from a newer version")
             }
             self.dataMark = mark
         }

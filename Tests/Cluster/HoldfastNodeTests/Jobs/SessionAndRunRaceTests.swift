@@ -108,8 +108,8 @@ struct SessionAndRunRaceTests {
         }
     }
 
-    @Test("The release of a session whose record has a newer format is retried with a delay")
-    func unreadableSessionReleaseIsRetried() throws {
+    @Test("P20: A voter stops if it cannot read a session record, which may be a close")
+    func unreadableSessionStopsVoter() throws {
         var cluster = TestCluster(size: 1)
         cluster.start()
         let isUp = cluster.run(until: { [a] in $0.isServing(a) }, within: .seconds(20))
@@ -119,14 +119,10 @@ struct SessionAndRunRaceTests {
         cluster.crashAgent(self.a)
         cluster.hosts[self.a]?.disk.registers[register] = later
         cluster.start(self.a)
-        let isBack = cluster.run(until: { [a] in $0.isServing(a) }, within: .seconds(20))
-        try #require(isBack)
-        cluster.replaceGuard(self.a)
         cluster.run(for: .seconds(1))
-        guard case .releasing = cluster.hosts[self.a]?.node?.session.phase else {
-            Issue.record("the release completed or was abandoned")
-            return
-        }
+        #expect(
+            cluster.failures == [.unreadableRecord(register)]
+                && !cluster.isServing(self.a))
     }
 
     @Test("C6: A delayed claim is dropped if its host no longer matches the placement")

@@ -42,7 +42,8 @@ struct QuorumKeyScanTests {
         var cluster = try TestCluster.serving()
         let a = self.a
         func put(_ text: String, at host: HostName) {
-            let put = EntryPut(value: [1], condition: .any, at: WallTime(milliseconds: 1))
+            let task = QueuedTask(command: ["a"], added: WallTime(milliseconds: 1))
+            let put = EntryPut(value: task.bytes, condition: .any, at: WallTime(milliseconds: 1))
             let entry = EntryID(bucket: .tasks, key: key(text))
             _ = cluster.perform(.changeEntry(entry, .put(put), within: nil), at: host)
         }

@@ -6,7 +6,7 @@ import Testing
 @Suite("Queue commands")
 struct QueueCommandTests {
     /// Runs a command line, and expects its exit status and a part of its output.
-    private static func expect(
+    static func expect(
         _ line: String, _ status: Int32, _ text: String = "", on server: TestServer,
         sourceLocation: SourceLocation = #_sourceLocation
     ) throws {

@@ -245,6 +245,7 @@ extension Simulation {
         case .backup(let page, _): "\(page.rows.count) rows"
         case .unknown: "unknown"
         case .noQuorum: "no quorum"
+        case .unreadable: "unreadable"
         }
     }
 

@@ -108,7 +108,9 @@ extension Simulation {
         let chosen = self.responses.values.filter {
             switch $0 {
             case .chosen: true
-            case .refused, .entry, .keys, .synced, .membership, .backup, .unknown, .noQuorum: false
+            case .refused, .entry, .keys, .synced, .membership, .backup, .unknown, .noQuorum,
+                .unreadable:
+                false
             }
         }
         guard chosen.count == self.finalReadCount else {

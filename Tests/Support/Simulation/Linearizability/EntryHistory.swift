@@ -55,7 +55,7 @@ package struct EntryHistory: Sendable {
             let operation = self.recorder.operation(of: operationID)
             self.recorder.complete(
                 operationID, Self.modelResponse(operation, record, refusal), at: time)
-        case .noQuorum: self.recorder.discard(operationID)
+        case .noQuorum, .unreadable: self.recorder.discard(operationID)
         case .unknown, .chosen, .keys, .synced, .refused, .membership, .backup: break
         }
     }

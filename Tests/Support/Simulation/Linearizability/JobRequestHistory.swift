@@ -64,7 +64,7 @@ package struct JobRequestHistory: Sendable {
             if let change = request.change { self.recorder.expire(change, at: time) }
             self.recordRead(record, request, at: time)
         case .unknown, .entry, .keys, .synced, .membership, .backup: break
-        case .noQuorum:
+        case .noQuorum, .unreadable:
             if let change = request.change { self.recorder.discard(change) }
         }
     }

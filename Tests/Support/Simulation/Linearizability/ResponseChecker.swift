@@ -84,7 +84,7 @@ struct ResponseChecker: Sendable {
                     .linearizable, "'\(key)' was chosen before keys were listed without it")
             }
         case .unknown, .synced, .membership, .backup: break
-        case .noQuorum:
+        case .noQuorum, .unreadable:
             if let spec = request.declaredSpec { self.failedSpecs.append(spec) }
         }
     }
