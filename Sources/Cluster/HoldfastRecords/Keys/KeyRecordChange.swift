@@ -134,6 +134,16 @@ package enum KeyRecordChange: Hashable, Sendable {
     package func apply(
         to record: KeyRecord?, counter: UInt64, isClosed: (SessionID) -> Bool
     ) -> Result {
+        let result = self.evaluate(on: record, counter: counter, isClosed: isClosed)
+        guard case .write(var next) = result, next.holder == nil, next.job?.isTransient == true
+        else { return result }
+        next.dropCopiedDefinition()
+        return .write(next)
+    }
+
+    private func evaluate(on record: KeyRecord?, counter: UInt64, isClosed: (SessionID) -> Bool)
+        -> Result
+    {
         var next = record ?? KeyRecord()
         // mutant c11SlotRefusesUsers: false
         if next.task != nil, self.isForbiddenForSlot { return .keep(.declared) }
@@ -426,6 +436,25 @@ extension KeyRecord {
     /// Whether the job should run, and no holder, restart delay or move stands in the way (C20).
     package var isClaimableWithoutDelay: Bool {
         self.holder == nil && self.delay == .zero && self.destination == nil && self.shouldRun
+    }
+
+    /// Drops what an idle slot or a delivered alert has copied from the definition of its queue or job.
+    ///
+    /// Users cannot change the copy, so a field in it would outlive its removal and block a rollback. The
+    /// user and the role remain, because they decide who may read the output.
+    package mutating func dropCopiedDefinition() {
+        guard self.holder == nil, !self.shouldRun, let spec = self.job?.spec else { return }
+        guard
+            spec.task != nil
+                || self.lastOutcome?.status == .succeeded && AlertJobRules.isSameMessage(spec, spec)
+        else { return }
+        var rest = JobSpec(
+            command: spec.command, user: spec.user, restart: RestartPolicy(condition: .never))
+        (rest.task, rest.role) = (spec.task, spec.role)
+        if spec.task == nil {
+            rest.environment = spec.environment.filter { $0.name.hasPrefix("HOLDFAST_ALERT") }
+        }
+        self.job?.spec = rest
     }
 
     /// Clears the last outcome when a deleted job is defined again, because the new job has never

@@ -103,6 +103,7 @@ package struct RecoveryRecordRewriter: Sendable {
             // The task is held in its own entry. Its slot must not start it.
             // mutant r8SlotsAreCleared: false
             if record.shouldRun { next.job?.isWanted = false }
+            next.dropCopiedDefinition()
         } else if record.isScheduled {
             self.count(.schedules, key)
             next.markTicksUnknown(through: self.time)

@@ -252,7 +252,13 @@ struct InvariantChecker: Sendable {
                         + "holding has ended")
             }
         }
-        if record.lastRequest == before.lastRequest, record.job != before.job {
+        if record.isIdleSlot, record.job?.spec.environment.isEmpty == false {
+            self.fail(.queuePolicy, "the idle slot \(key) keeps the definition of its queue")
+        }
+        var unchanged = record
+        unchanged.job = before.job
+        unchanged.dropCopiedDefinition()
+        if record.lastRequest == before.lastRequest, record.job != unchanged.job {
             self.fail(.linearizable, "\(key) was changed again by the same request")
         }
         if let request = record.lastRequest, request != before.lastRequest,
