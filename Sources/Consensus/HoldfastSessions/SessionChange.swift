@@ -68,7 +68,8 @@ package enum SessionChange: Hashable, Sendable {
             // mutant s2ClosedIsFinal: true
             guard record.isOpen else { return .keep(.already) }
             var closed = record
-            (closed.phase, closed.formerLabels) = (.closed(reason), record.labels)
+            closed.phase = .closed(reason)
+            (closed.formerLabels, closed.formerRelease) = (record.labels, record.release)
             return .write(closed)
         }
     }

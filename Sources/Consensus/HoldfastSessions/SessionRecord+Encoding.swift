@@ -1,7 +1,7 @@
 package import HoldfastCore
 
 extension SessionRecord {
-    private static let format: UInt8 = 4
+    private static let format: UInt8 = 5
 
     /// The encoded session record: a format version, followed by the fields in order.
     package var bytes: [UInt8] {
@@ -13,12 +13,12 @@ extension SessionRecord {
             $0.write($1.name)
             $0.write($1.value)
         }
+        out.write(self.release)
         switch self.phase {
         case .open(let details):
             out.write(UInt8(1))
             out.write(details.address)
             out.write(details.leaseDuration)
-            out.write(details.release)
             out.write(details.reachesStore)
         case .closed(let reason):
             out.write(UInt8(2))
@@ -43,6 +43,7 @@ extension SessionRecord {
                 name: try r.text(limit: Limits.textBytes),
                 value: try r.text(limit: Limits.textBytes))
         }
+        let release = try input.text(limit: Limits.textBytes)
         let phase: Phase
         switch try input.byte() {
         case 1:
@@ -50,13 +51,13 @@ extension SessionRecord {
                 SessionHostMetadata(
                     labels: labels, address: try input.text(limit: Limits.textBytes),
                     leaseDuration: try input.leaseDuration(),
-                    release: try input.text(limit: Limits.textBytes),
+                    release: release,
                     reachesStore: try input.bool()))
         case 2: phase = .closed(try input.tag(SessionCloseReason.self))
         default: throw .unknown
         }
         self.init(epoch: epoch, nonce: nonce, phase: phase)
         self.unknownFields = try input.finishWithUnknownFields()
-        if !self.isOpen { self.formerLabels = labels }
+        if !self.isOpen { (self.formerLabels, self.formerRelease) = (labels, release) }
     }
 }

@@ -14,11 +14,15 @@ package struct SessionRecord: StoredRecord, Hashable, Sendable {
     package var phase: Phase
     /// The labels that the host had when its session was closed.
     var formerLabels: [SessionLabel] = []
+    /// The release that the host had when its session was closed.
+    var formerRelease = ""
     /// The fields of a later release, which a rewrite keeps.
     var unknownFields = UnknownFields()
 
     /// The host's last known labels, in sorted order.
     package var labels: [SessionLabel] { self.details?.labels ?? self.formerLabels }
+    /// The last known version of the host's agent, which is empty after a recovery.
+    package var release: String { self.details?.release ?? self.formerRelease }
 
     package init(epoch: Epoch, nonce: Nonce, phase: Phase) {
         self.epoch = epoch

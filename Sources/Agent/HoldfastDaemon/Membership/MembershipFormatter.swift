@@ -101,8 +101,9 @@ enum MembershipFormatter {
         case .unreadableRecord(let register): return .unreadable(summary, register)
         case .outdatedRelease(let host):
             return refused(
-                "\(host) runs an older version of Holdfast",
-                next: "upgrade \(host) first", .temporary)
+                "\(host) is not known to have a version of Holdfast that supports this",
+                next: "start \(host) with this version first, or remove it if it is lost",
+                .temporary)
         case .hostIsAlive(let host):
             return refused(
                 "\(host) is still up, and only a host that is down can be replaced",

@@ -77,7 +77,8 @@ final class ClusterService {
         if cache.isWitness(host) { document.isWitness = true }
         if cache.health.status.replica == host { document.isReplica = true }
         document.version =
-            host == self.hostInfo.host ? self.hostInfo.version : record?.details?.release
+            host == self.hostInfo.host
+            ? self.hostInfo.version : record.flatMap { $0.release.isEmpty ? nil : $0.release }
         if let drain = cache.hostRecords[host]?.drain,
             drain.until.map({ $0 > cache.clusterTime(at: now) }) ?? true
         {

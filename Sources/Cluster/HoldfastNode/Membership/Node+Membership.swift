@@ -259,18 +259,22 @@ extension Node {
             to: .host(host), for: .hostRequest(id), within: self.requestTimeout)
     }
 
+    /// Returns why a feature that needs `release` on every member cannot be used yet, or `nil` if it can.
+    ///
+    /// A member that is down counts with its last release, because it may return with it.
+    func refusal(toUseFeatureOf release: String) -> MembershipRefusal? {
+        for host in self.hosts where host != self.settings.host {
+            guard let session = self.learner.sessions[host]?.record else {
+                return self.knowsPeerLiveness ? .outdatedRelease(host) : .hasJustStarted
+            }
+            if !Version.isAtLeast(session.release, release) { return .outdatedRelease(host) }
+        }
+        return nil
+    }
+
     /// Records `key` as this host's key, which revokes all earlier keys (M17).
     mutating func rekey(_ key: Identifier128, _ id: RequestID) {
-        let outdated = self.hosts.first { host in
-            guard host != self.settings.host else { return false }
-            // A host that is down has no known release. It accepts the new key once it is upgraded.
-            guard let session = self.learner.sessions[host] else { return !self.knowsPeerLiveness }
-            return session.record.details.map { !Version.isAtLeast($0.release, "1.0.0") } ?? false
-        }
-        if let outdated {
-            let isUnknown = self.learner.sessions[outdated] == nil
-            return self.refuse(id, isUnknown ? .hasJustStarted : .outdatedRelease(outdated))
-        }
+        if let refusal = self.refusal(toUseFeatureOf: "1.0.0") { return self.refuse(id, refusal) }
         self.submit(
             .host(
                 .rekey(

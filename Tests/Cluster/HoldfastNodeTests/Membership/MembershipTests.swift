@@ -190,6 +190,17 @@ struct MembershipTests {
             cluster.perform(.rekey(key), at: self.b)
                 == .membership(.refused(.outdatedRelease(self.c))))
 
+        // A host that is down may return with its old release.
+        var outage = cluster
+        outage.crashMachine(self.c)
+        #expect(
+            outage.run(
+                until: { $0.hosts[self.b]?.node?.cache.sessions[self.c]?.record.isOpen == false },
+                within: .seconds(20)) == true)
+        #expect(
+            outage.perform(.rekey(key), at: self.b)
+                == .membership(.refused(.outdatedRelease(self.c))))
+
         // The session stays open, and now reports the release of the new agent.
         cluster.releaseOverrides[self.c] = nil
         cluster.crashAgent(self.c)
