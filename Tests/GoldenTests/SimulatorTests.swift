@@ -50,6 +50,7 @@ struct SimulatorTests {
         case .servers: ([1], [\.lockGrants])
         case .drains: ([1, 3], [\.powerCuts, \.launches, \.taskRuns])
         case .durations: ([1], [\.reconfigurations, \.isolations, \.agentCrashes])
+        case .releases: ([1, 5], [\.unreadableAnswers, \.taskRuns])
         case .undying: ([23], [\.slowKills])
         }
     }

@@ -5,8 +5,19 @@ import HoldfastSimulation
 extension MutationTest {
     static var faultProfileTests: [MutationTest] {
         Self.contentionProfileTests + Self.partitionProfileTests + Self.guardProfileTests
-            + Self.lockProfileTests
+            + Self.lockProfileTests + Self.releaseProfileTests
     }
+
+    private static let releaseProfileTests: [MutationTest] = [
+        Self.randomized(.releases, .p20AnswerNamesRecord, violates: [.linearizable]),
+        Self.randomized(
+            .releases, .p20UnreadableIsLearned, violates: [.listingIsComplete, .liveness]),
+        Self.randomized(.releases, .p20ProposedChangeIsUnknown, violates: [.linearizable]),
+        Self.randomized(.releases, .p20TaskIsChecked, violates: [.linearizable, .queuePolicy]),
+        Self.randomized(
+            .releases, .p20ValueIsChecked,
+            violates: [.uniqueNumbers, .revisions, .runHistory, .alerts]),
+    ]
 
     private static let lockProfileTests: [MutationTest] = [
         Self.randomized(.locks, .c4NoMoreThanPermits, violates: [.mutualExclusion]),

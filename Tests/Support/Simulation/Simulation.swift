@@ -65,6 +65,7 @@ package struct Simulation: Sendable {
     var distance = DistanceState()
     var wrongClock = WrongClockState()
     var drains = DrainState()
+    var laterRelease: LaterRelease?
     /// The lease duration of each host whose configuration has changed.
     var leaseDurations: [Int: Duration] = [:]
     var workload: QueueWorkload
@@ -108,6 +109,7 @@ package struct Simulation: Sendable {
         self.isBuffering = self.cutUntil.map { _ in false }
         self.workload = QueueWorkload(settings)
         self.resource = SimulatedResource(checksTokens: settings.checksTokens)
+        if settings.hasTwoReleases { self.laterRelease = LaterRelease(settings) }
         for index in 0..<settings.hostCount { self.addHost(index) }
         self.queue.add(.tick, at: .zero + Self.tickInterval)
         if settings.initialMemberCount != 1 { self.formCluster() }
@@ -125,7 +127,7 @@ package struct Simulation: Sendable {
         return name
     }
 
-    private static func key(_ index: Int) -> Key {
+    static func key(_ index: Int) -> Key {
         guard let key = try? Key("job@\(index)") else { preconditionFailure("a key's name") }
         return key
     }

@@ -54,6 +54,10 @@ package struct SimulationSettings: Sendable {
     package var hasDrains = false
     /// Whether some lock holders are never killed (G29), and locks are broken (G28).
     package var hasServers = false
+    /// Whether hosts are upgraded to a release that writes unknown fields, and rolled back (P20).
+    var hasTwoReleases = false
+    /// The only key that the later release makes unreadable, if all hosts are rolled back in the end.
+    var abandonedKey: Key?
     /// Whether no host or link fails and no host is drained, which permits stricter checks.
     package var isCalm = false
     /// The workload and the only fault of a cluster whose hosts are far apart, if it is one.
@@ -139,7 +143,7 @@ package struct SimulationSettings: Sendable {
     ///
     /// Settings that already have an external store, or that need several voters, stay as they are.
     package func on(_ engine: Engine) -> Self {
-        guard self.engine == .builtin, self.distanceScenario == nil,
+        guard self.engine == .builtin, self.distanceScenario == nil, !self.hasTwoReleases,
             self.hostWithWrongClock == nil || !self.hasWitness
         else { return self }
         var settings = self

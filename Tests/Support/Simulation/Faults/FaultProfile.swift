@@ -47,6 +47,8 @@ package enum FaultProfile: String, CaseIterable, Sendable {
     case servers
     /// An operator changes the lease duration, while hosts are partitioned and agents restart.
     case durations
+    /// Hosts are upgraded and rolled back, while the later release writes unknown fields into all records.
+    case releases
     /// Partitions, with kills that take effect too late.
     ///
     /// This breaks an assumption, so violations are expected.
@@ -94,6 +96,7 @@ package enum FaultProfile: String, CaseIterable, Sendable {
         case .clocks: return Self.clocks(seed)
         case .drains: return Self.drains(seed)
         case .durations: return Self.durations(seed)
+        case .releases: return Self.releases(seed)
         case .undying:
             var settings = Self.short(seed, keys: 1, Self.partitions(_:))
             settings.plan.slowKills = 1
@@ -110,6 +113,20 @@ package enum FaultProfile: String, CaseIterable, Sendable {
         settings.faultPhase = .seconds(30)
         settings.convergencePhase = .seconds(30)
         change(&settings.plan)
+        return settings
+    }
+
+    private static func releases(_ seed: UInt64) -> SimulationSettings {
+        let bases: [Self] = [
+            .entries, .queues, .controllers, .schedules, .locks, .crowd, .partitions,
+        ]
+        let base = bases[Int(seed % 7)]
+        var settings = base.settings(seed: seed)
+        settings.hasTwoReleases = true
+        if base == .partitions { settings.abandonedKey = Simulation.key(0) }
+        if base == .entries {
+            (settings.tombstoneThreshold, settings.tombstoneGCInterval) = (1, .seconds(4))
+        }
         return settings
     }
 

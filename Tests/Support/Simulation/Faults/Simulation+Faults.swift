@@ -19,6 +19,7 @@ extension Simulation {
         self.stepDistance()
         self.stepWrongClock()
         self.drawLeaseChange()
+        self.drawReleaseChanges()
         self.drawRequests()
         self.drawLockRequests()
         self.drawSubscriptions()
@@ -175,6 +176,7 @@ extension Simulation {
         self.lastUnconvergedAt = self.now
         self.healNetwork()
         self.resumeAllHosts()
+        self.endReleaseChanges()
         for host in self.hosts.indices {
             self.hosts[host].disk.stalledUntil = self.now
             self.hosts[host].diskFaults.failsNextSync = false

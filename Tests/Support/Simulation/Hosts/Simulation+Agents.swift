@@ -31,8 +31,10 @@ extension Simulation {
         }
         self.checker.recordAgentStart(self.hosts[host].disk.durable, of: host)
         let now = self.hosts[host].clock.read(at: self.now)
+        var durable = self.hosts[host].disk.durable
+        if self.isOlder(host) { durable = self.laterRelease?.extend(durable) ?? durable }
         self.hosts[host].node = Node(
-            settings: settings, durable: self.hosts[host].disk.durable, randomness: randomness,
+            settings: settings, durable: durable, randomness: randomness,
             now: now)
         self.startControllers(host, at: now)
         self.log(host, "agent", "starts")
@@ -115,7 +117,8 @@ extension Simulation {
         }
         let now = self.hosts[host].clock.read(at: self.now)
         self.recordHeartbeats(in: event, at: host)
-        let effective = self.substituteIfCloned(event, host)
+        var effective = self.substituteIfCloned(event, host)
+        if self.isOlder(host) { effective = self.laterRelease?.extend(effective) ?? effective }
         let effects = self.hosts[host].node?.step(effective, at: now) ?? []
         let incarnation = self.hosts[host].agentIncarnation
         self.hosts[host].isExecutingEffects = true
@@ -164,7 +167,7 @@ extension Simulation {
 
     private mutating func execute(_ effect: NodeEffect, _ host: Int) {
         self.notifyControllers(of: effect, on: host)
-        switch effect {
+        switch self.laterRelease?.translate(effect, of: host) ?? effect {
         case .write(let writes, let number):
             self.recordPendingWrites(writes, host)
             self.hosts[host].disk.add(SimulatedDisk.Batch(writes: writes, number: number))
@@ -180,7 +183,8 @@ extension Simulation {
         case .respond(let id, _) where id >= ControllerWorkload.firstRequest: break
         case .respond(let id, let response) where id >= QueueWorkload.firstRequest:
             self.handleQueueResponse(id, response, host)
-        case .respond(let id, let response): self.handleResponse(id, response, host)
+        case .respond(let id, let response):
+            self.handleResponse(id, self.laterRelease?.original(response) ?? response, host)
         case .lock(let id, let update): self.handleLockUpdate(update, for: id, host)
         case .logEvent(let event):
             if event.kind == .claimed { self.statistics.claims += 1 }
@@ -213,6 +217,9 @@ extension Simulation {
             self.log(host, "agent", "exits: its machine is a clone")
             self.killAgent(host)
             self.restartAgent(host, after: .seconds(1))
+        case .halt(.unreadableRecord(let register))
+        where self.isOlder(host) && !register.isEntry && register.jobKey == nil:
+            self.install(older: false, on: host)
         case .halt(let failure): self.checker.fail(.defect, "\(self.names[host]): \(failure)")
         case .invariantViolated(let violation):
             self.checker.fail(.defect, "\(self.names[host]): \(violation)")
@@ -228,6 +235,13 @@ extension Simulation {
         self.jobHistory.recordResponse(id, response, at: self.now - .zero)
         self.entryHistory.recordResponse(id, response, at: self.now - .zero)
         if response == .noQuorum { self.recordFailedPut(id) }
+        if case .unreadable(let register) = response {
+            self.statistics.unreadableAnswers += 1
+            self.recordFailedPut(id)
+            if !self.isOlder(host) {
+                self.checker.fail(.defect, "\(self.names[host]) cannot read \(register)")
+            }
+        }
         self.pendingPuts[id] = nil
         self.handleDistantResponse(id, response, on: host)
     }

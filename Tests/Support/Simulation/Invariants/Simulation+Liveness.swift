@@ -49,7 +49,8 @@ extension Simulation {
     ///
     /// These are all keys that have an eligible host and can run (I27), unless the quorum is lost.
     private var requiredKeys: [Key] {
-        self.hasQuorum ? self.keys.filter(self.hasEligibleHost).filter(self.canConverge) : []
+        self.hasQuorum
+            ? self.readableKeys.filter(self.hasEligibleHost).filter(self.canConverge) : []
     }
 
     /// The locks that must become free.
@@ -84,9 +85,9 @@ extension Simulation {
         self.responses = [:]
         self.membershipOperator.isFinished = true
         for host in self.originalHosts.map(\.index) where self.isInCluster(self.hosts[host]) {
-            for key in self.keys { self.request(.read(key), on: host) }
+            for key in self.readableKeys { self.request(.read(key), on: host) }
             self.request(.syncAll, on: host)
-            self.finalReadCount += self.keys.count
+            self.finalReadCount += self.readableKeys.count
         }
     }
 
@@ -120,7 +121,7 @@ extension Simulation {
             return
         }
         for host in self.originalHosts.map(\.index) where self.isInCluster(self.hosts[host]) {
-            if let key = self.keys.first(where: { !self.hasLearned($0, host) }) {
+            if let key = self.readableKeys.first(where: { !self.hasLearned($0, host) }) {
                 self.checker.fail(
                     .liveness, "\(self.names[host]) asked for all records, and lacks that of \(key)"
                 )

@@ -14,7 +14,7 @@ extension Simulation {
         for (key, verdict) in recorder.failures(
             by: JobDefinitionModel(
                 collectsTombstones: self.settings.initialMemberCount != nil
-                    || self.settings.leaseChanges > 0),
+                    || self.settings.leaseChanges > 0 || self.settings.tombstoneThreshold == 1),
             stepLimit: Self.jobSearchLimit)
         {
             switch verdict {

@@ -107,6 +107,7 @@ package struct SimulationStatistics: Equatable, Sendable {
     /// The number of operations by queue schedulers that dispatch regardless of whether they are
     /// the first voter.
     package var rivalOperations = 0
+    package var unreadableAnswers = 0
     /// The number of attempts to start an alert hook.
     package var alerts = 0
     /// The number of runs in the final run histories.
@@ -185,6 +186,7 @@ package struct SimulationStatistics: Equatable, Sendable {
             ("runs of dependent tasks", \.dependentRuns),
             ("poison task crashes", \.poisonTaskCrashes),
             ("tasks held", \.heldTasks), ("rival dispatches", \.rivalOperations),
+            ("unreadable answers", \.unreadableAnswers),
             ("alerts", \.alerts), ("runs in histories", \.recordedRuns),
             ("jobs updated", \.updatedJobs),
             ("revisions saved", \.savedRevisions), ("hosts invited", \.invitedHosts),

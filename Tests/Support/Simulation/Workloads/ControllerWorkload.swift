@@ -33,7 +33,7 @@ struct ControllerWorkload: Sendable {
     let sequences = ["orders", "invoices"].compactMap { try? IDSequenceName($0) }
     var agents: [Int: Agent] = [:]
     /// The controller manager's ID for each request that a node has received.
-    var requests: [RequestID: RequestID] = [:]
+    var requests: [RequestID: (id: RequestID, entry: EntryID?)] = [:]
     var lastRequest = Self.firstRequest
     var lastWork: ControllerOperationID = 0
     /// The ID of the latest invitation.

@@ -143,7 +143,10 @@ extension Simulation {
         case .calendarChanged(let key, let calendar):
             self.controllers.agents[host]?.cache.setCalendar(key, calendar)
         case .respond(let id, let response):
-            guard let request = self.controllers.requests.removeValue(forKey: id) else { return }
+            guard let (request, entry) = self.controllers.requests.removeValue(forKey: id) else {
+                return
+            }
+            let response = entry.map(response.checkingValue) ?? response
             let now = self.hosts[host].clock.read(at: self.now)
             self.controllers.agents[host]?.manager.receive(response, for: request, at: now)
         default: return
@@ -187,7 +190,9 @@ extension Simulation {
         switch event {
         case .send(let request, let id):
             self.controllers.lastRequest += 1
-            self.controllers.requests[self.controllers.lastRequest] = id
+            self.controllers.requests[self.controllers.lastRequest] = id.map {
+                ($0, request.internalEntry)
+            }
             self.log(host, "control", "sends: \(Self.text(ofController: request))")
             self.deliverToAgent(host, .requested(self.controllers.lastRequest, request))
         case .wake:

@@ -112,6 +112,11 @@ extension Simulation {
         guard let client = self.workload.clients.removeValue(forKey: id),
             let now = self.clusterTime(on: host)
         else { return }
+        if case .entry(let entry?, _) = response, case .deleting(let name) = client, entry.hasValue,
+            entry.task == nil
+        {
+            self.checker.fail(.linearizable, "\(self.names[host]) denies the task \(name.entry)")
+        }
         switch (client, response) {
         case (.scheduler(let operation), _):
             let delay = self.workload.agents[host]?.scheduler.backoff(
@@ -229,11 +234,12 @@ extension Simulation {
             isRival || health.isFirstVoter(self.names[host], isUp: { self.isUp($0, node, health) })
         else { return agent.scheduler.standBy() }
         self.refresh(&agent, from: node.cache, chance: isRival ? 0.4 : 1)
-        let cached = QueueController.CachedState(
+        var cached = QueueController.CachedState(
             tasks: agent.tasks, hosts: { node.candidates(for: $0) },
             configuration: self.configuration(of: host),
             entry: { [entries = agent.entries] in entries[$0] },
             key: { [keys = agent.keys] in keys[$0] })
+        cached.isUnreadable = node.cache.unreadable.contains
         for operation in agent.scheduler.operations(cached, at: health.clusterTime) {
             if isRival { self.statistics.rivalOperations += 1 }
             self.send(operation.request, for: .scheduler(operation), on: host)

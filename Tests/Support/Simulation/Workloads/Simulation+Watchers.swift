@@ -53,7 +53,8 @@ extension Simulation {
         guard let node = self.hosts[host].node, node.isInCluster,
             self.chosenConfiguration?.origin == nil
         else { return }
-        for (register, ballot) in self.hosts[host].watcher.chosenAtStart {
+        for (register, ballot) in self.hosts[host].watcher.chosenAtStart
+        where !node.cache.unreadable.contains(register) {
             let cached =
                 EntryID(register).map { node.cache.entries[$0]?.ballot }
                 ?? (try? Key(register.key)).flatMap { node.cache.keys[$0]?.ballot }
@@ -73,6 +74,10 @@ extension Simulation {
     }
 
     mutating func notifyWatcher(_ update: Learner.Update, on host: Int) {
+        // The agent ends the watch.
+        if case .unreadable(let register) = update, let entry = EntryID(register) {
+            self.hosts[host].watcher.present.remove(entry)
+        }
         guard case .entry(let entry, let before, let now) = update else { return }
         guard now.record.value == nil else {
             self.hosts[host].watcher.present.insert(entry)
