@@ -422,7 +422,8 @@ let package = Package(
             [
                 "CSQLite", "HoldfastAPI", "HoldfastControllers", "HoldfastCore", "HoldfastDaemon",
                 "HoldfastGuard", "HoldfastGuardCore", "HoldfastJSON", "HoldfastLinux",
-                "HoldfastNode", "HoldfastPaxos", "HoldfastRecords", "HoldfastSequences",
+                "HoldfastNode", "HoldfastPaxos", "HoldfastPostgreSQL", "HoldfastRecords",
+                "HoldfastSequences",
                 "HoldfastServer", "HoldfastSessions", "HoldfastSimulation", "HoldfastSpec",
                 "HoldfastStorage", "HoldfastSystem", "HoldfastTrust",
             ]),

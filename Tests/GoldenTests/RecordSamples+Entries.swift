@@ -94,6 +94,16 @@ extension RecordSamples {
             EncodedSample("host-problems", try JSON.encode([HostProblem(.diskFull, "full")])),
             EncodedSample("agreed-numbers", numbers.value),
             EncodedSample("agreed-bounds", AgreedSequenceRecord(start: 5, maximum: 9).value),
+            EncodedSample("free-sequence", EntryRecord.freeSequenceMarker),
+            EncodedSample(
+                "revisions",
+                JobRevision.bytes(of: [
+                    JobRevision(
+                        number: 2, status: .good, applied: "2026-07-01T12:00:00.000Z", set: "shop",
+                        job: .object(omittingNil: ["shell": .string("a")]), role: .operator,
+                        isComplete: true),
+                    JobRevision(number: 1, status: .failed, applied: "", job: nil),
+                ])),
         ]
     }
 }

@@ -3,12 +3,12 @@ import Foundation
 import HoldfastAPI
 import HoldfastCore
 import HoldfastPaxos
-import HoldfastStorage
 import HoldfastSystem
 import Testing
 
 @testable import HoldfastDaemon
 @testable import HoldfastSequences
+@testable import HoldfastStorage
 
 /// Samples of the rows and files that a host writes to its local disk.
 extension RecordSamples {
@@ -58,10 +58,27 @@ extension RecordSamples {
                 + Self.columns(directory + "/rows.db", "rows", key: "key")
                 + [
                     EncodedSample(
+                        "facts.file.value", FileIdentity(inode: 1, birthTimeNanoseconds: 2).bytes),
+                    EncodedSample(
                         "store.mark",
                         // The rest has a random salt, and `DurableDatabaseTests` has its sample.
-                        Array(try Self.contents(of: directory + "/data/store.mark").prefix(12)))
+                        Array(try Self.contents(of: directory + "/data/store.mark").prefix(12))),
                 ]
+        }
+    }
+
+    /// Returns the statements that create the tables of the SQLite databases.
+    func schemas() throws -> [String] {
+        try withTemporaryDirectory { directory in
+            try self.writeStores(in: directory)
+            return try ["/data/store.db", "/rows.db"].flatMap {
+                try Self.columns(directory + $0, "sqlite_schema", key: "name")
+            }
+            .filter { $0.name.hasSuffix(".sql") && !$0.bytes.isEmpty }
+            .map {
+                String(decoding: $0.bytes, as: UTF8.self).split(whereSeparator: \.isWhitespace)
+                    .joined(separator: " ")
+            }
         }
     }
 
@@ -103,6 +120,13 @@ extension RecordSamples {
                 .amnesia(Amnesia(peerWatermark: 10, storedCommitNumber: 9)),
                 .nonVotingWrites(PreVotingCommitRange(baseCommitNumber: 11, lastCommitNumber: 12)),
                 .vmGeneration(VMGeneration(bootID: self.nonce, generation: 13)), .cloned,
+                .completenessMark(
+                    ReplicaFreshnessMark(
+                        version: 15, floor: 16, time: self.time(0), isComplete: true)),
+                .storeWatermark(
+                    StoreWatermark(
+                        cluster: self.nonce, commitNumber: 21, takeoverVersion: 18,
+                        takeoverCommit: 20, unconfirmedTakeover: .init(version: 17, commit: 19))),
             ], commitNumber: 14)
         try KeyValueTable(path: directory + "/rows.db")
             .commit([KeyValueTable.Row(key: Array("key".utf8), value: [1, 2, 3])])

@@ -6,6 +6,7 @@ import TestSupport
 import Testing
 
 @testable import HoldfastAPI
+@testable import HoldfastPostgreSQL
 
 /// Records the encoding of every stored type, as one named sample per line.
 @Suite("Golden files: stored records")
@@ -41,6 +42,16 @@ struct StoredRecordTests {
                     lines: samples.map { GoldenBytes.line($0.name, $0.bytes) })
             }
         }
+    }
+
+    @Test("The tables of SQLite and PostgreSQL are unchanged")
+    func schemasAreUnchanged() throws {
+        let samples = try RecordSamples()
+        try GoldenBytes.check(
+            "sqlite-schema", version: AcceptorStore.formatVersion, lines: samples.schemas())
+        try GoldenBytes.check(
+            "postgresql-schema", version: samples.storeHeads()[0].bytes[0],
+            lines: PostgreSQLClient.tables.sorted(by: <).map { "CREATE TABLE \($0) \($1)" })
     }
 
     @Test("A sample can be added at any time, but changed or removed only with a higher version")

@@ -11,7 +11,7 @@ package final class PostgreSQLClient: StoreClient {
     typealias Failure = PostgreSQLConnection.Failure
 
     /// The columns of each table, by the table's name.
-    private static let tables = [
+    static let tables = [
         "holdfast_heads": "(cluster text PRIMARY KEY, head bytea NOT NULL)",
         "holdfast_rows":
             "(cluster text, key bytea, value bytea NOT NULL, PRIMARY KEY (cluster, key))",
