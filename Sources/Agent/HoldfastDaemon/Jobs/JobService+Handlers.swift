@@ -262,7 +262,13 @@ extension JobService {
         do {
             return try document.spec(of: key)
         } catch {
-            throw .invalidBody(fieldPath, error.why)
+            var failure = APIFailure.invalidBody(fieldPath, error.why)
+            // A saved revision can have a field of a release that was rolled back.
+            if error.why.split(separator: " ").contains("unknown") {
+                failure.document.hint +=
+                    ". If the field belongs to a newer version of Holdfast, upgrade this host"
+            }
+            throw failure
         }
     }
 }

@@ -58,6 +58,9 @@ extension QueueService {
                 summary, reading: .tasks(of: queue), onFailure: { reply(.failure($0)) }
             ) {
                 guard self.isKnown(queue) else { return reply(.failure(self.unknownQueue(queue))) }
+                if let register = self.node.cache.firstUnreadable(inQueue: queue) {
+                    return reply(.failure(.unreadable(summary, register)))
+                }
                 guard let deadline, !reply.isCancelled else { return respond() }
                 guard isIdle() else {
                     let remaining = Duration.nanoseconds((deadline - .now()).nanoseconds)

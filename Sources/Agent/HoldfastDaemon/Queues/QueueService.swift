@@ -530,6 +530,10 @@ extension KeyDocumentBuilder {
         } else {
             document.note = "deleted; apply the queue again, or delete its tasks"
         }
+        if self.cache.firstUnreadable(inQueue: key) != nil {
+            let text = "some of its records need a newer version of Holdfast; see 'holdfast status'"
+            document.note = document.note.map { "\($0); \(text)" } ?? text
+        }
         let count = index.dependencies.count
         if count > 0 { document.dependent = count }
         if index.isBlocked {

@@ -46,10 +46,18 @@ struct APIServiceContext {
         _ body: @escaping () -> Void
     ) {
         self.requireCompleteCache(summary, onFailure) {
-            guard let register = prefixes.compactMap(self.node.cache.firstUnreadable).first else {
+            guard let register = prefixes.compactMap(self.firstUnreadable).first else {
                 return body()
             }
             onFailure(.unreadable(summary, register))
+        }
+    }
+
+    private func firstUnreadable(under prefix: RegisterID) -> RegisterID? {
+        guard prefix == .allKeys else { return self.node.cache.firstUnreadable(under: prefix) }
+        // A slot is neither a schedule nor a queue, and has no alerts.
+        return self.node.cache.unreadable.all.first {
+            $0.jobKey != nil && !$0.key.hasPrefix(Key.queueSlotPrefix)
         }
     }
 

@@ -55,6 +55,11 @@ final class ClusterService {
         }
         var list = HostList(hosts: (members + former).sorted { $0.host < $1.host })
         list.warning = self.node.faultToleranceWarning()
+        if let register = cache.firstUnreadable(under: .allKeys) {
+            let text =
+                "the counts of jobs may be too low: " + APIFailure.unreadable("", register).why
+            list.warning = list.warning.map { "\(text). Also, \($0)" } ?? text
+        }
         return list
     }
 

@@ -22,7 +22,9 @@ extension ClusterCache {
         let alert = self.currentAlert(of: key, record, candidates, at: now).map {
             settings.explain($0, key, record, self)
         }
-        var status = self.status(of: key, job.spec, alert, isHealthy: record.isHealthy(at: time))
+        // P20: an unreadable task may still have failed.
+        let isHealthy = record.isHealthy(at: time) && self.firstUnreadable(inQueue: key) == nil
+        var status = self.status(of: key, job.spec, alert, isHealthy: isHealthy)
         status.isWanted = job.isWanted || alert?.kind == .overdue
         status.isPaused = record.isPaused(at: time)
         if !status.isWanted { status.recoveryReason = "stopped" }

@@ -120,6 +120,18 @@ package struct ClusterCache: Sendable {
         }
     }
 
+    /// Returns an unreadable task, slot or log of permits of a queue.
+    package func firstUnreadable(inQueue queue: Key) -> RegisterID? {
+        guard !self.unreadable.isEmpty else { return nil }
+        let permits = PermitLog.entry(of: queue).register
+        return self.firstUnreadable(
+            under: .init(bucket: BucketName.tasks.text, key: "\(queue.text)/"))
+            ?? self.firstUnreadable(
+                under: .init(
+                    bucket: RegisterID.keyBucket, key: "\(Key.queueSlotPrefix)\(queue.text)/"))
+            ?? (self.unreadable.contains(permits) ? permits : nil)
+    }
+
     private mutating func updateTaskIndex(
         _ entry: EntryID, before: EntryRecord?, _ record: EntryRecord?
     ) {

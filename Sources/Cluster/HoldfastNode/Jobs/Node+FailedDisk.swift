@@ -49,7 +49,9 @@ extension Node {
             return self.runs.liveCount > 0 || self.locks.attempts.count > 0
         }
         return self.runs.liveKeys.contains { key in
-            guard let record = self.learner.keys[key]?.record else { return false }
+            guard let record = self.learner.keys[key]?.record else {
+                return self.learner.unreadable.contains(.key(key))
+            }
             return !hosts.contains(where: record.fits)
                 || record.isMovable && self.isVoter && !self.unmetDependencies(of: record).isEmpty
         }

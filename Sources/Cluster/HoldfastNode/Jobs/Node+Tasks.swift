@@ -69,9 +69,12 @@ extension Node {
         self.assignedTasks.remove(name.entry)
         var spec = task.attempt(
             name, in: queue.spec, preferring: queue.spec.placement.prefer.isEmpty ? host : nil)
-        spec?.task?.recordedThrough = record.recordedThrough { turn in
+        spec?.task?.acknowledgeRuns(of: record) { turn in
             QueuedTaskID(turn.id, in: name.queue).flatMap { self.learner.entries[$0.entry] }?
                 .record.hasLeft(turn.assignment) == true
+        } isUnreadable: { [unreadable = self.learner.unreadable] turn in
+            QueuedTaskID(turn.id, in: name.queue).map { unreadable.contains($0.entry.register) }
+                == true
         }
         return spec
     }

@@ -444,9 +444,11 @@ extension KeyRecord {
     /// user and the role remain, because they decide who may read the output.
     package mutating func dropCopiedDefinition() {
         guard self.holder == nil, !self.shouldRun, let spec = self.job?.spec else { return }
+        // An alert that was given up is reported, and can be started again.
+        let isOver = self.idleReason == .finished
         guard
             spec.task != nil
-                || self.lastOutcome?.status == .succeeded && AlertJobRules.isSameMessage(spec, spec)
+                || isOver && AlertJobRules.isSameMessage(spec, spec)
         else { return }
         var rest = JobSpec(
             command: spec.command, user: spec.user, restart: RestartPolicy(condition: .never))

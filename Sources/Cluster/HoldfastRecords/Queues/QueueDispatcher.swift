@@ -316,6 +316,7 @@ package struct QueueDispatcher: Sendable {
             let turn = slot.record?.finishedTurns.first(where: { !self.isRecorded($0, snapshot) }),
             snapshot.index.assigned[turn.id]?.assignment != turn.assignment,
             let task = QueuedTaskID(turn.id, in: self.name),
+            !snapshot.isUnreadable(task.entry.register),
             self.reading.insert(turn.assignment.slot).inserted
         else { return }
         steps.append(Step(task: task, action: .read(turn.assignment)))
@@ -367,8 +368,12 @@ package struct QueueDispatcher: Sendable {
         var spec = QueuedTaskID(id, in: self.name).flatMap {
             task.attempt($0, in: snapshot.queue?.spec, preferring: host)
         }
-        spec?.task?.recordedThrough =
-            slot.record?.recordedThrough { self.isRecorded($0, snapshot) } ?? 0
+        spec?.task?.acknowledgeRuns(of: slot.record) {
+            self.isRecorded($0, snapshot)
+        } isUnreadable: {
+            QueuedTaskID($0.id, in: self.name).map { snapshot.isUnreadable($0.entry.register) }
+                == true
+        }
         return spec
     }
 
@@ -406,7 +411,9 @@ package struct QueueDispatcher: Sendable {
         _ known: [UInt16: Slot], _ limit: RateLimit, _ snapshot: Snapshot, _ now: WallTime,
         _ steps: inout [Step]
     ) {
-        guard self.reserving == nil, snapshot.index.waitingCount > 0 else { return }
+        guard self.reserving == nil, snapshot.index.waitingCount > 0,
+            !snapshot.isUnreadable(PermitLog.entry(of: self.name).register)
+        else { return }
         let previous = snapshot.entry(PermitLog.entry(of: self.name))
         var (log, planned, held) = (PermitLog(previous), [Step](), [Step]())
         self.nextPermit = log.nextPermit(limit, at: now)

@@ -30,13 +30,29 @@ package struct TaskAttempt: Hashable, Sendable {
     package var recordedThrough: UInt64 = 0
     /// The slot's runs after `recordedThrough` and before this attempt, oldest first.
     ///
-    /// The slot sets it when it takes the turn.
+    /// The slot sets it when it takes the turn. It also keeps the runs that the request lists here.
     package var earlierTurns: [FinishedTurn] = []
     /// The highest turn that the slot has skipped since it took this one, or 0.
     package var skippedThrough: UInt64 = 0
 
     package static func key(of slot: UInt16, in queue: Key) -> Key? {
         try? Key("\(Key.queueSlotPrefix)\(queue.text)/\(slot)")
+    }
+
+    /// Tells the slot which of its runs it may forget.
+    ///
+    /// It keeps the run of an unreadable task, which must not hold back those after it (P20).
+    package mutating func acknowledgeRuns(
+        of slot: KeyRecord?, isRecorded: (FinishedTurn) -> Bool,
+        isUnreadable: (FinishedTurn) -> Bool
+    ) {
+        for turn in slot?.finishedTurns ?? [] {
+            if !isRecorded(turn) {
+                guard isUnreadable(turn) else { return }
+                self.earlierTurns.append(turn)
+            }
+            self.recordedThrough = turn.assignment.turn
+        }
     }
 
     package func matches(_ id: Key, _ assignment: QueuedTask.Assignment) -> Bool {
@@ -69,11 +85,6 @@ extension KeyRecord {
         return task.earlierTurns + [
             .init(id: task.id, assignment: task.assignment, outcome: outcome)
         ]
-    }
-
-    /// Returns the turn through which `isRecorded` holds for all runs of this slot.
-    package func recordedThrough(_ isRecorded: (TaskAttempt.FinishedTurn) -> Bool) -> UInt64 {
-        self.finishedTurns.prefix(while: isRecorded).last?.assignment.turn ?? 0
     }
 
     /// The host on which the slot's last task exited by itself, and which may take a staged task.
@@ -112,9 +123,11 @@ extension KeyRecord {
         }
         // mutant c11OnlyWhileIdle: true
         guard self.isIdleSlot || !self.isInUse else { return .keep(.declared) }
-        var task = task
+        var (task, kept) = (task, task.earlierTurns)
         // mutant c11OutcomeIsKept: []
-        task.earlierTurns = self.finishedTurns.filter { $0.assignment.turn > task.recordedThrough }
+        task.earlierTurns = self.finishedTurns.filter {
+            $0.assignment.turn > task.recordedThrough || kept.contains($0)
+        }
         guard task.earlierTurns.count <= TaskAttempt.earlierTurnLimit else {
             return .keep(.declared)
         }

@@ -53,6 +53,9 @@ struct RevisionsCommand: ParsableCommand {
         for revision in list.revisions.reversed() {
             let spec = try? revision.job?.spec(of: self.key)
             var changes = revision.job == nil ? ["(too large to keep)"] : []
+            if revision.job != nil, spec == nil {
+                changes = ["(needs a newer version of Holdfast)"]
+            }
             if let previous, let spec {
                 changes = JobDifference(
                     from: previous, to: spec, hidesEnvironment: !self.environment.showEnv

@@ -74,8 +74,13 @@ struct ShowCommand: ParsableCommand {
         let style = TerminalStyle.standardOutput
         func title(_ text: String) { Output.line("\n" + style.colorize(text, .dim)) }
         let ticks = try? client.tickHistoryIfScheduled(self.key)
-        let history = RunHistoryTable(
-            document, try? client.wait { try await $0.runs(of: self.key.text) }, ticks)
+        let runs = Result<RunList, any Error> {
+            try client.wait { try await $0.runs(of: self.key.text) }
+        }
+        if case .failure(let failure as APIFailure) = runs, failure.exitStatus == .unavailable {
+            Output.error(TerminalSanitizer.sanitize("warning: \(failure)"))
+        }
+        let history = RunHistoryTable(document, try? runs.get(), ticks)
         history.formatter.printZoneNotice()
         Self.printState(document, history.formatter)
         if document.timeZone != nil, let tick = ticks?.ticks.last {
