@@ -2,13 +2,6 @@ import HoldfastCore
 import HoldfastRecords
 
 extension JobSpec {
-    /// The time that a run has to become ready, or `nil` if it is ready once it is executed.
-    var readinessLimit: Duration? {
-        guard self.needsRunner else { return nil }
-        return self.plan.ready?.timeout ?? self.port?.connectTimeout
-            ?? ReadinessCheck.defaultTimeout
-    }
-
     /// Describes the conditions that a starting run must meet, or returns `nil` if there are none.
     ///
     /// Every user can read the text, so it quotes no command or path.
@@ -19,6 +12,7 @@ extension JobSpec {
         if plan.pidFile != nil { conditions.append("its PID file") }
         if plan.ready?.waitsForNotification == true { conditions.append("READY=1") }
         if plan.ready?.probe != nil { conditions.append("its ready probe") }
+        if self.awaitedHealthCheck != nil { conditions.append("its health probe") }
         switch self.port?.endpoint {
         case .port?: conditions.append("a listener on its port")
         case .socket?: conditions.append("a listener on its socket")

@@ -94,6 +94,9 @@ struct KeyDocumentBuilder {
             document.waitingFor = dependencies.isEmpty ? nil : dependencies
         }
         self.describeProgress(key, record, in: &document)
+        if state == .running, self.cache.condition(of: key, record, at: self.now) == .works {
+            document.works = true
+        }
         document.description = record.job?.spec.summary
         document.readyTimeoutSeconds = record.job?.spec.readinessLimit?.inSeconds
         document.timeZone = record.job?.spec.schedule?.zone

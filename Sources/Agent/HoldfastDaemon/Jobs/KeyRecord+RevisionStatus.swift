@@ -3,8 +3,6 @@ import HoldfastCore
 import HoldfastRecords
 
 extension KeyRecord {
-    /// The uptime after which a service has run well, unless it has failed before.
-    private static let minimumUptime = Duration.seconds(5)
     /// The uptime after which a service has run well, however that run or any other ended.
     private static let conclusiveUptime = Duration.seconds(600)
 
@@ -32,27 +30,17 @@ extension KeyRecord {
         return runs.hasFailed ? .failed : .untested
     }
 
-    /// Returns whether a run has stayed up for long enough to show that the definition works.
+    /// Returns whether a run has worked, and has outlasted the failures that could still be expected.
     private func hasStayedUp(_ spec: JobSpec, _ runs: DefinitionRuns, at now: WallTime) -> Bool {
         let longestCrash = Duration.milliseconds(runs.longestCrashMilliseconds)
-        let longestRun = max(
+        var readyTime = max(
             .milliseconds(runs.longestOtherRunMilliseconds), spec.isService ? longestCrash : .zero)
-        // The time at which a run became ready is unknown, so the latest possible one is assumed.
-        var uptimes = [longestRun - (spec.readinessLimit ?? .zero)]
         if let holder = self.holder, holder.isReady, self.token > self.definitionToken {
-            uptimes.append(.milliseconds(now.milliseconds - holder.since.milliseconds))
+            let readyAt = holder.since.milliseconds + Int64(holder.startupMilliseconds)
+            readyTime = max(readyTime, .milliseconds(now.milliseconds - readyAt))
         }
         // A definition that crashes after 20 s must not count as good 10 s into its next run.
         let afterCrashes = min(longestCrash * 2, Self.conclusiveUptime)
-        let required = max(Self.minimumUptime, afterCrashes, spec.plan.health?.verdictTime ?? .zero)
-        return uptimes.contains { $0 >= required }
-    }
-}
-
-extension HealthCheck {
-    /// The longest time that the check takes to stop a run that was never healthy.
-    fileprivate var verdictTime: Duration {
-        let probing = self.probe == nil ? .zero : (self.interval + self.timeout) * Int(self.retries)
-        return max(probing, self.watchdog ?? .zero)
+        return readyTime >= max(ServiceCondition.minimumHealthyTime, afterCrashes)
     }
 }

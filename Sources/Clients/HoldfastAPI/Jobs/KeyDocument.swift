@@ -178,6 +178,8 @@ public struct KeyDocument: Codable, Sendable {
     ///
     /// It is present if `pid` is the process of a job.
     public var ready: Bool?
+    /// Set if the responding host has seen the service's present run ready for five seconds.
+    public var works: Bool?
     /// The number of seconds that a run has to become ready.
     ///
     /// It is absent if a run is ready as soon as its command is executed.
@@ -269,7 +271,7 @@ public struct KeyDocument: Codable, Sendable {
         case nextAttemptSeconds = "next_attempt_seconds"
         case nextTickSeconds = "next_tick_seconds"
         case timeZone = "timezone"
-        case port, address, ready, tasks, description
+        case port, address, ready, works, tasks, description
         case extraPorts = "extra_ports"
         case readyTimeoutSeconds = "ready_timeout_seconds"
         case statusText = "status_text"

@@ -76,6 +76,11 @@ package struct ClusterCache: Sendable {
             if !self.unreadable.isEmpty { self.unreadable.remove(.key(key)) }
             let cached = self.keys.updateValue(now, forKey: key)
             if cached == nil { self.keyOrder.add(key) }
+            // A new status text must not restart the time for which a run has been ready.
+            if let cached, cached.record.hasSameRunState(as: now.record) {
+                self.keys[key] = Learner.Chosen(
+                    record: now.record, ballot: now.ballot, learnedAt: cached.learnedAt)
+            }
             if cached?.record.isEmpty == true { self.keyTombstoneCount -= 1 }
             if now.record.isEmpty { self.keyTombstoneCount += 1 }
             // Most changes leave the specification alone, and then share it with the cached record.

@@ -153,7 +153,7 @@ extension Node {
                 self.drainOrder.remove(key)
                 continue
             }
-            let deadline = self.outbox.deadline(after: Self.moveTimeout(of: spec))
+            let deadline = self.outbox.deadline(after: spec.moveTimeout)
             self.drainOrder.start(key, .init(token: record.token, deadlineNanoseconds: deadline))
             self.runs.handOver(key, &self.outbox)
         }

@@ -8,16 +8,6 @@ extension Node {
     /// How long a service must run on its new host before the move counts as complete.
     private static let minimumUptime = Duration.seconds(1)
     private static let maximumInterruptions = 3
-    /// The maximum duration of a move, in addition to the service's own timeouts.
-    private static let migrationTimeout = Duration.seconds(30)
-
-    /// Returns how long a service may take to stop and to become ready on another host.
-    static func moveTimeout(of spec: JobSpec) -> Duration {
-        let plan = spec.plan
-        let startup =
-            plan.ready?.timeout ?? spec.port?.connectTimeout ?? ReadinessCheck.defaultTimeout
-        return spec.stop.grace + Self.migrationTimeout + (spec.needsRunner ? startup : .zero)
-    }
 
     mutating func startRebalance(_ id: RequestID, isDryRun: Bool) {
         guard self.quorumHistory.isAvailable else {
@@ -132,7 +122,7 @@ extension Node {
             // C17: the service would not start again.
             self.unmetDependencies(of: record).isEmpty
         else { return nil }
-        let timeout = Self.moveTimeout(of: spec)
+        let timeout = spec.moveTimeout
         var migration = Rebalance.Migration(
             from: move.from, to: move.to, token: record.token, timeout: timeout,
             deadlineNanoseconds: self.outbox.deadline(after: timeout))

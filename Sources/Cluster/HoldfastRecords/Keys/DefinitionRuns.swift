@@ -12,25 +12,24 @@ package struct DefinitionRuns: Hashable, Sendable {
     /// Whether a run has succeeded or has reached its idle timeout.
     package var hasSucceeded = false
     package var hasFailed = false
-    /// The duration of the longest run that failed after its command had started.
+    /// The longest time for which a run was ready before it failed.
     package var longestCrashMilliseconds: UInt32 = 0
-    /// The duration of the longest run that did not fail.
+    /// The longest time for which any other run was ready.
     package var longestOtherRunMilliseconds: UInt32 = 0
 
     package init() {}
 
-    /// Adds a run, given whether it was known to be ready when it ended.
-    mutating func add(_ run: RunOutcome, wasReady: Bool) {
+    mutating func add(_ run: RunOutcome, of holder: Holder) {
         // Only a ready run is stopped for being idle.
         if run.status == .succeeded || run.cause == .idle { self.hasSucceeded = true }
         // A kill that an operator requested, as in a drill, says nothing about the definition.
         let isFailure = run.status == .failed && !run.details.followsSignal
         if isFailure { self.hasFailed = true }
         let isLost = run.termination == .lost
-        guard !run.failedBeforeCommand, run.cause != .notReady, run.termination != .neverStarted,
-            wasReady || !isLost
-        else { return }
-        let duration = run.duration - (isLost ? Self.maxDetectionTime : .zero)
+        guard holder.isReady else { return }
+        let duration =
+            run.duration - .milliseconds(holder.startupMilliseconds)
+            - (isLost ? Self.maxDetectionTime : .zero)
         let bounded = min(max(duration, .zero), .milliseconds(UInt32.max))
         let milliseconds = UInt32(bounded.wholeNanoseconds / 1_000_000)
         if isFailure {

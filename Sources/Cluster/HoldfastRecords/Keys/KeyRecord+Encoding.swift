@@ -4,7 +4,7 @@ package import HoldfastCore
 ///
 /// A host that finds an unknown format does not interpret the record, and applies no change to it.
 extension KeyRecord {
-    private static let format: UInt8 = 11
+    private static let format: UInt8 = 12
 
     package var bytes: [UInt8] {
         var out = ByteWriter(reserving: 256)
@@ -86,6 +86,7 @@ extension ByteWriter {
         self.write(holder.since.milliseconds)
         self.write(holder.isAwaitingReadiness)
         self.write(holder.isStopping)
+        self.write(holder.startupMilliseconds)
         self.write(holder.statusText) { $0.write($1) }
     }
 
@@ -145,6 +146,7 @@ extension ByteReader {
             since: try self.wallTime())
         holder.isAwaitingReadiness = try self.bool()
         holder.isStopping = try self.bool()
+        holder.startupMilliseconds = try self.integer()
         holder.statusText = try self.runMessage()
         return holder
     }

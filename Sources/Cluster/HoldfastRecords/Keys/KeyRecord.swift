@@ -166,6 +166,8 @@ package struct Holder: Hashable, Sendable {
     package var isAwaitingReadiness = false
     /// Whether the host has begun to stop the run, although the record may not ask for that (C16).
     package var isStopping = false
+    /// The time from `since` until the run became ready.
+    package var startupMilliseconds: UInt32 = 0
     /// The latest `RunStatus.text`.
     package var statusText: String?
 

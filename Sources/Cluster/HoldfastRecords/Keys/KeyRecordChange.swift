@@ -241,6 +241,10 @@ package enum KeyRecordChange: Hashable, Sendable {
                 holder.since = now
                 next.recordTickStart(at: now)
             }
+            if isReady, !holder.isReady {
+                holder.startupMilliseconds = UInt32(
+                    clamping: now.milliseconds - holder.since.milliseconds)
+            }
             holder.phase = .running(processID: processID)
             (holder.isAwaitingReadiness, holder.statusText) = (!isReady, text)
             if isStopping { holder.isStopping = true }

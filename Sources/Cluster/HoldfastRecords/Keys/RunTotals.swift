@@ -24,7 +24,7 @@ extension KeyRecord {
         guard let last = self.lastOutcome, self.task == nil else { return }
         var totals = self.totals ?? RunTotals()
         if self.job != nil, last.token > self.definitionToken {
-            totals.definitionRuns.add(last, wasReady: holder.isReady)
+            totals.definitionRuns.add(last, of: holder)
         }
         if last.status == .succeeded { totals.lastSuccessAt = last.endedAt }
         // The first attempt of the next tick is not a restart.

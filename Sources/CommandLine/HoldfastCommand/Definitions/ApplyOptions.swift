@@ -94,7 +94,7 @@ struct ApplyOptions: ParsableArguments {
     static func defaultMinHealthyTime() throws(CommandFailure) -> Duration {
         let name = "HOLDFAST_MIN_HEALTHY_TIME"
         guard let text = try UTF8Input.environmentVariable(name), !text.isEmpty else {
-            return .seconds(5)
+            return ServiceCondition.minimumHealthyTime
         }
         guard let time = text == "0" ? .zero : try? Duration.waitArgument(text) else {
             throw CommandFailure(

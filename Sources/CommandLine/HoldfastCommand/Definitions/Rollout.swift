@@ -224,12 +224,14 @@ struct Rollout {
             return nil
         }
         // Parsing every job again would take as long as parsing the file.
-        let mayHaveCheck = [JobField.port, .socket, .ready].contains {
+        let mayHaveCheck = [JobField.port, .socket, .ready, .health].contains {
             job.fields[$0.rawValue] != nil
         }
         let spec = mayHaveCheck ? try? job.spec() : nil
         return RolloutTracker.Job(
-            row.key, above: token, hasReadinessCheck: spec?.port != nil || spec?.plan.ready != nil)
+            row.key, above: token,
+            hasReadinessCheck: spec?.port != nil || spec?.plan.ready != nil
+                || spec?.awaitedHealthCheck != nil)
     }
 
     /// Waits until each job is running, has finished or has failed, and prints each outcome at once.
@@ -369,7 +371,7 @@ extension KeyDocument {
 
     /// Returns whether `job` may stop a healthy run of this job.
     fileprivate func isInterrupted(by job: JobDocument) -> Bool {
-        guard self.phase == .running, !self.hasFailed else { return false }
+        guard self.works == true || self.state == .running else { return false }
         guard let old = try? self.job?.spec(), let new = try? job.spec() else { return true }
         return self.isRestarted(from: old, to: new)
     }

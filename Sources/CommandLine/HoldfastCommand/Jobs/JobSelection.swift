@@ -86,7 +86,7 @@ struct JobSelection {
     /// Moves the jobs that are not running to the front, because their failure costs nothing.
     mutating func sortRunningJobsLast() {
         let isRunning = { [statuses] (key: Key) in
-            statuses[key].map { $0.phase == .running && !$0.hasFailed } ?? true
+            statuses[key].map { $0.works == true || $0.state == .running } ?? true
         }
         self.keys = self.keys.filter { !isRunning($0) } + self.keys.filter(isRunning)
     }

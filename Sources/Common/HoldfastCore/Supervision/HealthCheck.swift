@@ -16,4 +16,16 @@ package struct HealthCheck: Hashable, Sendable {
         self.probe = probe
         self.watchdog = watchdog
     }
+
+    /// The longest time that the probe takes to stop a run that never passes it.
+    package var probeVerdictTime: Duration {
+        self.probe == nil ? .zero : (self.interval + self.timeout) * Int(self.retries)
+    }
+}
+
+extension RunPlan {
+    /// The health check whose probe a service must pass once to be ready, because it has no `ready` probe.
+    package var initialHealthCheck: HealthCheck? {
+        self.ready?.probe == nil && self.health?.probe != nil ? self.health : nil
+    }
 }

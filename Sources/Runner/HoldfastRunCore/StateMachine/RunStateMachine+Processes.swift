@@ -102,7 +102,7 @@ extension RunStateMachine {
         let outcome = RunStepFailure.describe(status)
         if !self.isSuccess(status) {
             if isDaemon { self.fail(.daemonExited, RunStepFailure("the main process \(outcome)")) }
-        } else if self.phase == .starting, self.plan.isService {
+        } else if self.phase == .starting, self.plan.isService, !self.readiness.awaitsHealth {
             let obstacle = self.readiness.obstacle
             self.fail(
                 .notReady,

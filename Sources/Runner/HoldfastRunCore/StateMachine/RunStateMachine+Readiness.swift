@@ -11,6 +11,8 @@ struct ReadinessState {
     var hasPIDFile = false
     var isListening = false
     var hasPassedProbe = false
+    /// Whether only the first pass of the health probe is missing.
+    var awaitsHealth = false
     var nextCheck: Duration?
     /// When a check first failed, from which the polling interval grows.
     var waitingSince: Duration?
@@ -67,6 +69,17 @@ extension RunStateMachine {
             self.startReadinessCheck(.listenerCheck)
         } else if let probe = ready?.probe, !self.readiness.hasPassedProbe {
             self.startReadinessCheck(.readinessProbe(probe))
+        } else if self.plan.isService, let health = self.plan.job.initialHealthCheck,
+            let probe = health.probe, !self.readiness.hasPassedProbe
+        {
+            // A slow starter has at least the time that its health check would give it.
+            if !exchange(&self.readiness.awaitsHealth, with: true), ready?.timeout == nil {
+                let start = Duration.seconds(self.clock.components.seconds)
+                self.readiness.deadline = max(
+                    self.readiness.deadline, start + health.probeVerdictTime)
+            }
+            self.readiness.probeTimeout = health.timeout
+            self.startReadinessCheck(.healthProbe(probe))
         } else {
             self.phase = .ready
             self.scheduleHealthProbe()

@@ -28,12 +28,13 @@ struct RevisionStatusTests {
         }
 
         /// Starts a run at time 0.
-        mutating func start() throws {
+        mutating func start(readyAfter seconds: Int = 0) throws {
             self.counter += 1
             let session = SessionID(host: try HostName("h1"), epoch: 1)
             self.apply(.start(request: self.nonce, at: Self.time(0)))
             self.apply(.claim(session: session, nonce: self.nonce, at: Self.time(0)))
-            self.apply(.started(nonce: self.nonce, processID: 2, at: Self.time(0)))
+            self.apply(.started(nonce: self.nonce, processID: 2, at: Self.time(0), isReady: false))
+            self.apply(.started(nonce: self.nonce, processID: 2, at: Self.time(seconds)))
             try #require(self.record?.holder?.nonce == self.nonce)
         }
 
@@ -80,11 +81,14 @@ struct RevisionStatusTests {
         #expect(try Self.status([(1, 600), (1, 0)]) == .good)
     }
 
-    @Test("A health check must have had the time to fail")
-    func healthCheck() throws {
-        let watch: (inout JobSpec) -> Void = { $0.plan.health = .init(watchdog: .seconds(30)) }
-        #expect(try Self.status(uptime: 29, watch) == .untested)
-        #expect(try Self.status(uptime: 30, watch) == .good)
+    @Test("The time before a run is ready does not count")
+    func slowStart() throws {
+        var job = Job()
+        try job.start(readyAfter: 60)
+        #expect(try job.status(at: 64) == .untested)
+        #expect(try job.status(at: 65) == .good)
+        job.exit(143, after: 64, .stopped)
+        #expect(try job.status() == .untested)
     }
 
     @Test("A job that runs once must succeed")

@@ -1,0 +1,36 @@
+package import HoldfastCore
+import HoldfastNode
+package import HoldfastRecords
+import HoldfastSessions
+
+extension ClusterCache {
+    /// Returns whether a service works, as far as this host has seen.
+    package func condition(of key: Key, _ record: KeyRecord, at now: EventTime) -> ServiceCondition
+    {
+        let age = self.keys[key].flatMap {
+            $0.record.token == record.token ? now.clocks.voterElapsed(since: $0.learnedAt) : nil
+        }
+        let isReachable = record.holder.map { self.isAlive($0.session, at: now) } ?? true
+        return record.condition(age: age ?? .zero, isReachable: isReachable) {
+            guard let spec = record.job?.spec else { return false }
+            return !self.restartObstacles(of: key, spec, findsCycles: false).contains(
+                where: \.needsOperator)
+                && self.servers { session, _ in session.isOpen }.contains {
+                    PlacementOrder.isEligible($0, spec.placement)
+                }
+        }
+    }
+
+    private func isAlive(_ session: SessionID, at now: EventTime) -> Bool {
+        guard !self.isClosed(session) else { return false }
+        guard session.host != self.host, let silence = self.silence(of: session.host, at: now)
+        else {
+            return true
+        }
+        let status = self.health.status
+        // If no other host heard the holder, its session would be closed by now (S2, S3).
+        return silence >= status.lease.leaseDuration * 2
+            || silence < status.livenessTimeout
+                && !self.wasRecentlyDisconnected(session.host, at: now)
+    }
+}
