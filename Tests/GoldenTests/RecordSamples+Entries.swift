@@ -90,6 +90,7 @@ extension RecordSamples {
             from: Array(#"{"last":9,"owners":{"h1":{"given":4,"own":2,"write":7}}}"#.utf8))
         return [
             EncodedSample("alarm", try JSON.encode(alert)),
+            EncodedSample("turn", try JSON.encode(PoolTurn(try Key("web@1"), token: 7, move: 2))),
             EncodedSample("silence", try JSON.encode(AlertSilence(until: self.time(1), note: "n"))),
             EncodedSample("host-problems", try JSON.encode([HostProblem(.diskFull, "full")])),
             EncodedSample("agreed-numbers", numbers.value),

@@ -49,7 +49,12 @@ extension RecordSamples {
                 $0.totals?.definitionRuns.longestCrashMilliseconds = 20_000
                 $0.totals?.definitionRuns.longestOtherRunMilliseconds = 90_000
             },
-            self.keyRecord("moving") { $0.destination = self.otherHost },
+            self.keyRecord("moving") {
+                $0.destination = self.otherHost
+                $0.move = JobMove(after: $0, from: self.host, to: self.otherHost, needsTurn: true)
+                    .advanced(to: .failed, because: "exited 1")
+                $0.move?.drain = 3
+            },
             self.keyRecord("paused-queue") {
                 $0.queuePause = SchedulePause(since: self.time(0), until: self.time(60), note: "n")
             },

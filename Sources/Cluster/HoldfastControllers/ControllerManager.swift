@@ -42,10 +42,14 @@ package struct ControllerManager: Sendable {
             ControllerRunner(TemporaryJobCleanupController(settings)),
             ControllerRunner(RunHistoryController(maxPendingKeys: settings.maxPendingHistories)),
             ControllerRunner(JobRevisionController()),
+            ControllerRunner(PoolController()),
             ControllerRunner(InvitationController()),
             ControllerRunner(AgreedSequenceController(randomness: randomness)),
         ]
     }
+
+    /// Creates a manager with only the controller that a node needs to finish a drain.
+    package init() { self.runners = [ControllerRunner(PoolController())] }
 
     /// Notes a change of the cache, and returns `false` if it cannot concern any controller.
     @discardableResult

@@ -170,7 +170,7 @@ package struct Node: Sendable {
     ///
     /// It does not apply while this host votes with them.
     var completenessMark: ReplicaFreshnessMark?
-    var drainedHosts: DrainedHosts
+    var drainedHosts: Set<HostName> = []
     var claimShares = ClaimShares()
     var drainOrder = DrainQueue()
     var dependencyReads = DependencyReads()
@@ -231,7 +231,6 @@ package struct Node: Sendable {
         self.clock = ClusterClock(settings: settings)
         self.keyScans = QuorumKeyScans(host: settings.host)
         self.reconfiguration = Reconfiguration(host: settings.host)
-        self.drainedHosts = DrainedHosts(host: settings.host)
         self.backups = BackupCoordinator(settings: settings)
         self.sessionVoter = VoterLeaseTracker(
             records: Self.sessions(of: self.acceptor), startedAt: now.clocks,

@@ -156,6 +156,8 @@ package enum RequestedJobChange: Hashable, Sendable {
     case restart
     case automatic(AutomaticJobChange)
     case move(to: HostName)
+    /// Starts or refuses a move that waits for the turn of its pool (C32).
+    case decideMove(JobMove)
     case schedule(RequestedScheduleChange)
     /// Pauses a queue, or resumes it if the pause is `nil`.
     case pauseQueue(SchedulePause?)

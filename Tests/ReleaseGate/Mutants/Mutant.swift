@@ -675,6 +675,14 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c18DependentsGoFirst
     /// A drain stops the next service before the previous one is ready.
     case c18NextMoveWaits
+    /// A service keeps failing on the other hosts, although a drained host could run it.
+    case c9DrainedRanksAboveAvoided
+    /// A ready instance moves without the turn of its pool.
+    case c32StopNeedsTurn
+    /// An instance gets the turn while a sibling is still moving.
+    case c32SiblingIsAwaited
+    /// The last instance that works is stopped.
+    case c32LastInstanceStays
     /// A hook or probe keeps executing while its run is frozen.
     case g3HooksFreezeWithJob
     /// The time for which a run was frozen counts against its health check or its ready timeout.

@@ -22,6 +22,10 @@ extension MutationTest {
             .supervision, .c30JobCannotDenyItsStart, violates: [.truthfulSupervision]),
         Self.randomized(.drains, .c9DrainedHostIsLastResort, violates: [.dueWorkRuns, .liveness]),
         Self.randomized(.drains, .c17TickWaitsForLatest, violates: [.dependenciesAreMet]),
+        Self.randomized(.pools, .c9DrainedRanksAboveAvoided, violates: [.jobFindsHost]),
+        Self.randomized(.pools, .c32StopNeedsTurn, violates: [.stopsDoNotOverlap]),
+        Self.randomized(.pools, .c32SiblingIsAwaited, violates: [.stopsDoNotOverlap]),
+        Self.randomized(.pools, .c32LastInstanceStays, violates: [.stopsDoNotOverlap]),
         Self.randomized(.supervision, .c17StartWaits, violates: [.dependenciesAreMet]),
         Self.supervised(.c15FailingJobMoves, "a job fails on its preferred host", .jobFindsHost) {
             $0.declare(1, on: 0, .init(.exits, on: [0]))
@@ -109,7 +113,7 @@ extension MutationTest {
         }
         let host = scenario.simulation.names[0]
         scenario.simulation.request(.drain(host, HostRecord.Drain(until: nil)), on: 0)
-        scenario.require("the database leaves", within: .seconds(5)) {
+        scenario.require("the database leaves", within: .seconds(15)) {
             $0.holder(of: database) != 0
         }
         scenario.require("its client is ready elsewhere") {

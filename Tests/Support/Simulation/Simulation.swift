@@ -105,6 +105,9 @@ package struct Simulation: Sendable {
             settings.plan.majorityLosses + settings.plan.laggingPromotions > 0
         self.checker.supervision.isEnabled = settings.hasSupervision
         self.checker.supervision.dependencyAgeLimit = settings.isCalm ? .seconds(1) : nil
+        if settings.hasPools {
+            self.checker.supervision.pool = PoolCheckerState(isCalm: settings.isCalm)
+        }
         self.cutUntil = Array(repeating: .zero, count: settings.hostCount * settings.hostCount)
         self.isBuffering = self.cutUntil.map { _ in false }
         self.workload = QueueWorkload(settings)
@@ -166,6 +169,7 @@ package struct Simulation: Sendable {
             self.runWithDrains()
             self.run(for: self.settings.convergencePhase)
             self.requireGoodHosts()
+            self.requireEndedMoves()
             self.requireConvergence()
             self.requireEndedBindingsDeleted()
             self.requireFinishedTasks()

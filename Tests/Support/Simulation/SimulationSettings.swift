@@ -52,6 +52,8 @@ package struct SimulationSettings: Sendable {
     package var hasSupervision = false
     /// Whether jobs have dependencies, and drains and the loss of a host outlast the other faults.
     package var hasDrains = false
+    /// Whether all jobs are services of one pool, which drains, moves and balances compete for.
+    package var hasPools = false
     /// Whether some lock holders are never killed (G29), and locks are broken (G28).
     package var hasServers = false
     /// Whether hosts are upgraded to a release that writes unknown fields, and rolled back (P20).

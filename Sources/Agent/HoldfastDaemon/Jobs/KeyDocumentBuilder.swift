@@ -72,6 +72,13 @@ struct KeyDocumentBuilder {
         let obstacles = self.cache.restartObstacles(ofRunning: key, record)
         document.blockedBy = obstacles.isEmpty ? nil : obstacles.map(\.key.text)
         document.warning = obstacles.first?.obstacleText ?? self.warning(record)
+        document.move = self.move(key, record)
+        if let move = document.move, move.state == .failed, record.move?.drain != nil,
+            state == .running,
+            move.from == record.holder?.session.host.text
+        {
+            document.warning = "stays on drained host \(move.from), because \(move.reason ?? "")"
+        }
         // `last` already describes a failure that consists of the last run.
         let isNewToReader =
             document.tasks != nil || [.overdue, .notStarted].contains(document.failure?.kind)
@@ -123,6 +130,38 @@ struct KeyDocumentBuilder {
             document.nextTickSeconds = nextTick
         }
         return document
+    }
+
+    private func move(_ key: Key, _ record: KeyRecord) -> KeyDocument.Move? {
+        func drain(of host: HostName) -> UInt64? {
+            self.cache.hostRecords[host].flatMap {
+                $0.drain != nil && $0.isDrained(at: self.time) ? $0.drainCount : nil
+            }
+        }
+        let host = record.holder?.session.host
+        let mustLeave = host.flatMap(drain) != nil && record.isMovable
+        let queued = mustLeave ? host.map { KeyDocument.Move(state: .waiting, from: $0.text) } : nil
+        guard let move = record.move else { return queued }
+        // A new drain, or the end of one, makes the earlier results obsolete.
+        let isCurrent = move.drain == drain(of: move.origin)
+        var result = KeyDocument.Move(state: .failed, from: move.origin.text, reason: move.reason)
+        switch move.phase {
+        case .done: return queued
+        case .waiting: result.state = .waiting
+        case .started where self.cache.condition(of: key, record, at: self.now) == .broken:
+            result.reason = "it has not started in time, or no host can start it"
+        case .started: result.state = .moving
+        case .failed:
+            if !isCurrent, host != nil, host != record.lastOutcome?.session.host {
+                result.state = .moving
+            }
+        case .blocked:
+            guard isCurrent, host == move.origin else { return queued }
+            result.state = .blocked
+        case .refused, .recovered:
+            guard isCurrent, host == move.origin || !mustLeave else { return queued }
+        }
+        return result
     }
 
     /// Adds the fields that tell a waiting client whether the job is still expected to start.

@@ -114,6 +114,43 @@ public struct KeyDocument: Codable, Sendable {
         case unknown
     }
 
+    /// A move of a service to another host that has not succeeded yet.
+    public struct Move: Codable, Hashable, Sendable {
+        /// The progress of a move.
+        public enum State: String, Codable, Hashable, Sendable, CaseIterable {
+            /// The run continues until other services or instances have moved.
+            case waiting
+            /// The run was stopped, and the next one does not work yet.
+            case moving
+            /// The run stays on its drained host until another host can start it.
+            case blocked
+            /// The move has failed or was refused, and is not repeated without a new request.
+            case failed
+            /// A state that a later version added.
+            case unknown
+
+            /// Decodes a state, and maps one that a later version added to ``unknown``.
+            ///
+            /// - Throws: `DecodingError` if the value is not a string.
+            public init(from decoder: any Decoder) throws {
+                self = try decoder.decodeCase(or: .unknown)
+            }
+        }
+
+        /// The progress of the move.
+        public var state: State
+        /// The host that the service should leave.
+        public var from: String
+        /// Why the move is blocked or has failed.
+        public var reason: String?
+
+        package init(state: State, from: String, reason: String? = nil) {
+            (self.state, self.from, self.reason) = (state, from, reason)
+        }
+
+        package var isInProgress: Bool { self.state == .waiting || self.state == .moving }
+    }
+
     /// The name of the job, lock or queue.
     public var key: String
     /// The state to show and to filter by: `failed` if there is a `failure`, and otherwise `phase`.
@@ -200,6 +237,8 @@ public struct KeyDocument: Codable, Sendable {
     public var inProgress: Bool?
     /// The eligible hosts to which a failing job can still move, because it has not failed there.
     public var untriedHosts: [String]?
+    /// The service's latest move, unless it has succeeded.
+    public var move: Move?
     /// The task counts, if the key is a queue.
     public var tasks: QueueDocument?
     /// A condition that deserves attention but is not a failure.
@@ -255,7 +294,9 @@ public struct KeyDocument: Codable, Sendable {
     /// `token` is the key's fencing token before the move, and `host` is the destination if known.
     package func hasSettled(afterMoveOf token: UInt64, to host: String?) -> Bool {
         if let last = self.last, last.token > token, last.failed { return true }
-        if self.phase == .running { return self.token ?? 0 > token || self.host == host }
+        if self.phase == .running {
+            return self.token ?? 0 > token || self.host == host || self.move?.isInProgress != true
+        }
         return self.desiredState != .running || self.phase == .finished || self.phase == .failed
     }
 
@@ -279,7 +320,7 @@ public struct KeyDocument: Codable, Sendable {
         case blockedBy = "blocked_by"
         case inProgress = "in_progress"
         case untriedHosts = "untried_hosts"
-        case warning
+        case warning, move
         case lock, withheld
     }
 }

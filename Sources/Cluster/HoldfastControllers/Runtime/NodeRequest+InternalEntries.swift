@@ -67,6 +67,7 @@ extension EntryRecord {
         case .invitations: entry != .revocation && Stored<InvitationRecord>(self.value).isUnreadable
         case .jobRevisions: Stored<JobRevision.List>(self.value).isUnreadable
         case .alerts: self.decodeValue(AlertState.self) == nil
+        case .turns: self.decodeValue(PoolTurn.self) == nil
         case .silences: self.decodeValue(AlertSilence.self) == nil
         case .hostProblems: self.decodeValue([HostProblem].self) == nil
         case .sequences: self.value != Self.freeSequenceMarker && AgreedSequenceRecord(self) == nil

@@ -3,19 +3,11 @@ import HoldfastRecords
 
 /// The services that leave this drained host in turn: dependents first, and a few at a time (C18).
 struct DrainQueue: Sendable {
-    /// A service that was stopped here and is not yet ready on another host.
-    struct Handover: Sendable {
-        /// The fencing token of the run that was stopped.
-        let token: Token
-        /// The monotonic time after which the next service no longer waits.
-        let deadlineNanoseconds: Int64
-    }
-
     /// The maximum length of a chain of dependents that `next` follows.
     private static let maximumDepth = 64
 
     private var pending = SortedKeySet<Key>()
-    private(set) var inFlight: [Key: Handover] = [:]
+    private(set) var inFlight: [Key: MoveWatch] = [:]
     /// The dependencies of each service that is pending or in flight.
     private var dependencies: [Key: [Key]] = [:]
     /// The inverse of `dependencies`.
@@ -52,7 +44,7 @@ struct DrainQueue: Sendable {
         return key
     }
 
-    mutating func start(_ key: Key, _ handover: Handover) {
+    mutating func start(_ key: Key, _ handover: MoveWatch) {
         self.pending.remove(key)
         self.inFlight[key] = handover
     }
@@ -64,5 +56,17 @@ struct DrainQueue: Sendable {
             self.dependents[other]?.remove(key)
             if self.dependents[other]?.isEmpty == true { self.dependents[other] = nil }
         }
+    }
+}
+
+/// A move that this host has proposed, and whose result it awaits.
+struct MoveWatch: Sendable {
+    let move: JobMove
+    /// The monotonic time after which the move is no longer awaited.
+    let deadlineNanoseconds: Int64
+
+    init(_ move: JobMove, _ record: KeyRecord, _ outbox: Outbox) {
+        self.move = move
+        self.deadlineNanoseconds = outbox.deadline(after: record.job?.spec.moveTimeout ?? .zero)
     }
 }

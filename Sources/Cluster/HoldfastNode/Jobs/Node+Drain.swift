@@ -68,7 +68,8 @@ extension Node {
         } else {
             self.outbox.timers.cancel(.drainExpiry)
         }
-        let changed = self.drainedHosts.replace(with: drained)
+        let changed = exchange(&self.drainedHosts, with: drained).symmetricDifference(drained)
+            .sorted()
         guard !changed.isEmpty else { return }
         for host in changed where self.membership.record(of: host)?.isMember != false {
             let isDrained = drained.contains(host)
@@ -83,8 +84,7 @@ extension Node {
 
     // MARK: Services
 
-    /// Stops a local service if its record names another destination, or if this host is drained
-    /// and another host can run it.
+    /// Stops a local service that must leave, and records how its move or this host's drain proceeds.
     mutating func handOverIfNeeded(_ key: Key, _ record: KeyRecord) {
         if self.session.isEvacuating, record.isMovable, self.mayLaunch, self.runs.isRunning(key),
             self.healthyAlternatives.contains(where: record.fits),
@@ -92,48 +92,120 @@ extension Node {
         {
             return self.runs.handOver(key, &self.outbox)
         }
-        guard record.destination != nil || self.isDrained, record.isMovable, self.mayLaunch,
-            self.runs.isRunning(key)
+        guard record.move != nil || self.isDrained, self.mayLaunch, self.runs.isRunning(key),
+            self.runs[key]?.token == record.token
         else { return }
-        if let destination = record.destination, destination != self.settings.host {
-            return self.runs.handOver(key, &self.outbox)
+        guard !record.isLeaving else { return self.runs.handOver(key, &self.outbox) }
+        guard record.isMovable, let spec = record.job?.spec else { return }
+        if let move = record.move, move.isUnsettled, record.isServing,
+            self.runs[key]?.isStopping == false
+        {
+            let remaining = self.runs.timeUntilWorking(key, self.outbox)
+            guard remaining > .zero else {
+                return self.propose(
+                    move.advanced(to: move.phase == .started ? .done : .recovered), of: key, record)
+            }
+            self.outbox.setTimer(.reconcile(key), within: remaining)
         }
-        guard self.isDrained, let spec = record.job?.spec, !self.drainOrder.contains(key) else {
-            return
+        let waiting = record.move.flatMap { $0.phase == .waiting ? $0 : nil }
+        if let waiting {
+            // The reasons for the move can end before it has its turn.
+            self.outbox.setTimer(.reconcile(key), within: Runs.retryDelay)
+            guard waiting.drain == nil || self.isDrained else {
+                return self.propose(waiting.advanced(to: .done), of: key, record)
+            }
         }
-        // mutant c9FitsElsewhere: true
-        guard self.hasAlternativeHost(for: spec.placement) else {
-            return self.drainedHosts.reportBlockedMove(
-                key, record.token, reason: "no other available host matches", &self.outbox)
+        guard
+            let move = waiting
+                ?? (self.drainOrder.contains(key) ? nil : self.drainMove(of: key, record))
+        else { return }
+        if let rejected = self.rejection(of: move, record) {
+            return self.propose(rejected, of: key, record)
         }
         guard let unmet = self.checkDependencies(of: key, record, retry: .reconcile(key)) else {
             // A non-voter is reading the dependencies, and none of them may leave in the meantime.
-            if !self.drainOrder.isEmpty {
+            if waiting == nil, !self.drainOrder.isEmpty {
                 self.outbox.setTimer(.drainStep, after: Self.drainStepInterval)
             }
             return
         }
         if let dependency = unmet.first {
-            return self.drainedHosts.reportBlockedMove(
-                key, record.token, reason: dependency.text, &self.outbox)
+            let phase: JobMove.Phase = move.drain == nil ? .refused : .blocked
+            return self.propose(move.advanced(to: phase, because: dependency.text), of: key, record)
         }
+        guard waiting == nil else { return }
         // A service without a runner is ready at once, so no other move needs to wait for it.
         guard
-            spec.needsRunner || !spec.dependencies.isEmpty
+            spec.needsRunner || !spec.dependencies.isEmpty || key.template != nil
                 || self.learner.dependencies.dependentsByKey[key] != nil
-        else { return self.runs.handOver(key, &self.outbox) }
+        else { return self.propose(move, of: key, record) }
         self.drainOrder.add(key, dependencies: spec.dependencies)
         self.outbox.setTimer(.drainStep, within: Self.drainStepInterval)
     }
 
-    /// Stops the next services of this drained host, once the previous ones are ready (C18).
+    /// Returns the move that this host's drain asks of a service, or `nil` if it has failed or there is none.
+    private func drainMove(of key: Key, _ record: KeyRecord) -> JobMove? {
+        let host = self.settings.host
+        guard self.isDrained, record.move?.phase != .failed, record.move?.phase != .waiting else {
+            return nil
+        }
+        var move = JobMove(after: record, from: host, to: nil, needsTurn: key.template != nil)
+        move.drain = self.learner.hosts[host]?.record.drainCount ?? 0
+        let earlier = record.move.flatMap { $0.origin == host && $0.drain != nil ? $0 : nil }
+        let others = self.alternatives(for: record)
+        if let earlier, earlier.drain ?? 0 >= move.drain ?? 0 {
+            guard !earlier.isFailure else { return nil }
+            move.wasBlocked = earlier.phase == .blocked
+        } else if earlier?.isFailure == true || record.hostFailures.avoids(host),
+            !others.contains(where: record.fits)
+        {
+            // The user has asked again, or the failures were not the fault of a host.
+            move.target = record.placementOrder(others, for: key).first
+        }
+        return move
+    }
+
+    /// Returns a move as blocked or refused if no other host could run the service.
+    private func rejection(of move: JobMove, _ record: KeyRecord) -> JobMove? {
+        let others = self.alternatives(for: record)
+        if let target = move.target {
+            return others.contains { $0.host == target }
+                ? nil : move.advanced(to: .refused, because: "\(target) is no longer available")
+        }
+        // mutant c9FitsElsewhere: false
+        guard !others.contains(where: record.fits) else { return nil }
+        guard !others.isEmpty else {
+            return move.advanced(to: .blocked, because: "no other available host matches")
+        }
+        let names = others.map(\.host.text).joined(separator: ", ")
+        return move.advanced(to: .refused, because: "it keeps failing on \(names)")
+    }
+
+    /// Proposes a move, unless one is in flight or the record already says enough.
+    mutating func propose(_ move: JobMove, of key: Key, _ record: KeyRecord) {
+        guard !self.proposals.isQueued(.move(key), at: .key(key)) else { return }
+        if let old = record.move, move.phase == .blocked || move.phase == .refused {
+            // The result of the previous move must be known first.
+            guard !old.isUnsettled,
+                (old.phase, old.origin, old.drain, old.reason) != (
+                    move.phase, move.origin, move.drain, move.reason
+                )
+            else { return }
+        }
+        self.submit(
+            .key(.move(move, record.token)), to: .key(key), for: .move(key), within: .seconds(2))
+    }
+
+    /// Stops the next services of this drained host, once the previous ones work (C18).
     mutating func continueDrain() {
         guard self.isDrained else {
             self.drainOrder = DrainQueue()
             return
         }
         for (key, handover) in self.drainOrder.inFlight.sorted(by: { $0.key < $1.key }) {
-            if self.isComplete(handover, of: key) {
+            if let record = self.learner.keys[key]?.record, record.move?.phase == .waiting {
+                self.drainOrder.start(key, MoveWatch(handover.move, record, self.outbox))
+            } else if self.isComplete(handover, of: key) {
                 self.drainOrder.remove(key)
                 self.reconcile(key)
             } else if !self.isVoter {
@@ -146,37 +218,34 @@ extension Node {
         var budget = self.scans.contains(.keysOf(self.settings.host)) ? 0 : self.settings.stepLimit
         while budget > 0, self.mayLaunch, let key = self.drainOrder.next {
             budget -= 1
-            guard let record = self.learner.keys[key]?.record, let spec = record.job?.spec,
-                record.isMovable, self.runs.isRunning(key),
-                self.hasAlternativeHost(for: spec.placement)
+            guard let record = self.learner.keys[key]?.record, record.isMovable,
+                self.runs.isRunning(key),
+                let move = self.drainMove(of: key, record), self.rejection(of: move, record) == nil,
+                !self.isVoter || self.unmetDependencies(of: record).isEmpty
             else {
                 self.drainOrder.remove(key)
+                self.outbox.setTimer(.reconcile(key), within: .zero)
                 continue
             }
-            let deadline = self.outbox.deadline(after: spec.moveTimeout)
-            self.drainOrder.start(key, .init(token: record.token, deadlineNanoseconds: deadline))
-            self.runs.handOver(key, &self.outbox)
+            self.drainOrder.start(key, MoveWatch(move, record, self.outbox))
+            self.propose(move, of: key, record)
         }
         guard !self.drainOrder.isEmpty else { return }
         self.outbox.setTimer(.drainStep, after: Self.drainStepInterval)
     }
 
-    /// Returns whether a service that left this host is ready, has failed, or is taking too long.
-    private func isComplete(_ handover: DrainQueue.Handover, of key: Key) -> Bool {
+    /// Returns whether a move has a result, was not recorded, or is taking too long.
+    private func isComplete(_ watch: MoveWatch, of key: Key) -> Bool {
         // mutant c18NextMoveWaits: return true
-        guard let record = self.learner.keys[key]?.record, record.isMovable,
-            !self.outbox.hasExpired(handover.deadlineNanoseconds)
-        else { return true }
-        if let last = record.lastOutcome, last.token > handover.token, last.status == .failed {
-            return true
-        }
-        return record.token > handover.token && record.holder?.isReady == true
+        guard !self.outbox.hasExpired(watch.deadlineNanoseconds) else { return true }
+        return self.learner.keys[key]?.record.move?.isInProgress != true
+            && !self.proposals.isQueued(.move(key), at: .key(key))
     }
 
-    /// Returns whether another host is up, is not drained, and has all labels that `placement`
-    /// requires.
-    private func hasAlternativeHost(for placement: Placement) -> Bool {
-        self.candidates.contains {
+    /// Returns the other hosts that are up, are not drained, and are eligible for a job.
+    private func alternatives(for record: KeyRecord) -> [PlacementOrder.Candidate] {
+        let placement = record.job?.spec.placement ?? Placement()
+        return self.candidates.filter {
             $0.host != self.settings.host && PlacementOrder.isEligible($0, placement)
                 && self.isUp($0.host)
         }
@@ -198,13 +267,10 @@ extension Node {
         .Candidate]
     {
         guard !self.drainedHosts.isEmpty else { return self.liveHosts }
-        func isUp(_ host: HostName) -> Bool {
-            self.learner.sessions[host]?.record.isOpen == true
-                && (!self.isDown(host) || self.outbox.brokenLinks[host] != nil)
-        }
         let accepting = self.candidates
-        if accepting.contains(where: { PlacementOrder.isEligible($0, placement) && isUp($0.host) })
-        {
+        if accepting.contains(where: {
+            PlacementOrder.isEligible($0, placement) && self.mayBeUp($0.host)
+        }) {
             return accepting
         }
         let undrained = self.hosts.filter {
@@ -212,16 +278,36 @@ extension Node {
                 && self.membership.record(of: $0)?.isMember != false
         }.compactMap { self.learner.sessions[$0]?.record.candidate($0) }
         return isRestart
-            || PlacementOrder.needsDrainedHosts(placement, undrained: undrained, isUp: isUp)
+            || PlacementOrder.needsDrainedHosts(placement, undrained: undrained, isUp: self.mayBeUp)
             ? self.liveHosts : accepting
     }
 
+    private func mayBeUp(_ host: HostName) -> Bool {
+        self.learner.sessions[host]?.record.isOpen == true
+            && (!self.isDown(host) || self.outbox.brokenLinks[host] != nil)
+    }
+
     /// Returns the hosts among which a job's next run is placed, after the run `last`.
+    ///
+    /// They include drained hosts if a service keeps failing on all others, or returns after a failed move.
     func candidates(for record: KeyRecord, last: RunOutcome? = nil) -> [PlacementOrder.Candidate] {
         guard !self.drainedHosts.isEmpty else { return self.liveHosts }
-        return self.candidates(
+        let usual = self.candidates(
             for: record.job?.spec.placement ?? Placement(),
             isRestart: record.isMovable && (last != nil || record.lastOutcome != nil))
+        let origin = record.move.flatMap { $0.phase == .failed ? $0.origin : nil }
+        // mutant c9DrainedRanksAboveAvoided: false
+        guard record.isMovable else { return usual }
+        guard origin != nil || !record.hostFailures.entries.isEmpty else { return usual }
+        func isGood(_ host: PlacementOrder.Candidate) -> Bool {
+            record.fits(host) && self.mayBeUp(host.host)
+        }
+        let returns = origin != nil && origin == record.destination ?? record.holder?.session.host
+        guard returns || !usual.contains(where: isGood) else { return usual }
+        let hosts = self.liveHosts.filter {
+            $0.host == origin || !self.drainedHosts.contains($0.host)
+        }
+        return hosts.contains(where: isGood) ? hosts : self.liveHosts
     }
 
     /// Returns whether this host takes new work, given the hosts among which it is placed.

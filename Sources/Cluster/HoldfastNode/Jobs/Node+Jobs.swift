@@ -420,7 +420,9 @@ extension Node {
     ) {
         var runExit = runExit
         if let record = self.learner.keys[key]?.record {
-            let hosts = self.candidates(for: record.job?.spec.placement ?? Placement())
+            let hosts =
+                record.isMovable
+                ? self.liveHosts : self.candidates(for: record.job?.spec.placement ?? Placement())
             runExit.hasUntriedHost = record.hasUntriedHost(
                 among: hosts.filter { self.isUp($0.host) }, besides: self.settings.host)
         }
@@ -461,7 +463,7 @@ extension Node {
             && (!self.isVoter || self.learner.dependencies.dependentsByKey[key] != nil)
         guard run.isStopping || run.stopReason != .notRequested || isShutDown,
             let job = record.job, job.spec.isService, job.generation == holder.generation,
-            record.shouldRun, record.destination == nil,
+            record.shouldRun,
             !self.proposals.isQueued(.started(key), at: .key(key))
         else { return }
         let change = KeyRecordChange.started(

@@ -5,8 +5,6 @@ import HoldfastRecords
 /// Rebalances services across the hosts, a few at a time (C9).
 extension Node {
     private static let balanceInterval = Duration.milliseconds(50)
-    /// How long a service must run on its new host before the move counts as complete.
-    private static let minimumUptime = Duration.seconds(1)
     private static let maximumInterruptions = 3
 
     mutating func startRebalance(_ id: RequestID, isDryRun: Bool) {
@@ -68,42 +66,17 @@ extension Node {
     ///
     /// - Returns: Whether the rebalance is still in progress.
     private mutating func advanceMoves(_ rebalance: inout Rebalance, _ concurrency: Int) -> Bool {
-        guard self.quorumHistory.isAvailable else {
-            // No move can complete without a quorum, so all timeouts restart.
-            for (key, migration) in rebalance.inFlight {
-                rebalance.inFlight[key]?.deadlineNanoseconds = self.outbox.deadline(
-                    after: migration.timeout)
-            }
-            return true
-        }
         for (key, migration) in rebalance.inFlight.sorted(by: { $0.key < $1.key }) {
-            rebalance.inFlight[key]?.run = self.destinationRun(of: key, migration)
-            if self.isMigrationComplete(key, rebalance.inFlight[key] ?? migration) {
-                rebalance.inFlight[key] = nil
-                let host = self.learner.keys[key]?.record.holder?.session.host
-                rebalance.movedCount += host == migration.to && !migration.isRollback ? 1 : 0
-            } else if self.outbox.hasExpired(migration.deadlineNanoseconds)
-                || self.hasFailed(key, migration)
-            {
-                rebalance.inFlight[key] = migration.isRollback ? nil : self.rollBack(key, migration)
-                guard !migration.isRollback else { continue }
-                self.outbox.logEvent(
-                    .balanced, key: key, host: migration.to,
-                    "\(key) did not start on \(migration.to)"
-                        + (rebalance.inFlight[key] == nil ? "" : " and is moving back")
-                        + ". Balancing stopped (moves canceled: \(rebalance.pending.count))")
-                // If one service cannot start on the destination, the others probably cannot
-                // either.
-                rebalance.pending = []
-            } else {
-                var migration = rebalance.inFlight[key] ?? migration
-                self.proposeMove(key, &migration)
-                rebalance.inFlight[key] = migration
-            }
+            rebalance.inFlight[key] = self.advance(migration, &rebalance)
         }
-        while rebalance.inFlight.count < concurrency {
-            guard let move = rebalance.pending.popLast() else { break }
-            rebalance.inFlight[move.key] = self.startMigration(move)
+        while rebalance.inFlight.count < concurrency, self.quorumHistory.isAvailable {
+            let pools = Set(rebalance.inFlight.keys.compactMap(\.template))
+            let index = rebalance.pending.suffix(self.settings.stepLimit).lastIndex {
+                $0.key.template.map(pools.contains) != true
+            }
+            guard let index else { break }
+            let plan = rebalance.pending.remove(at: index)
+            rebalance.inFlight[plan.key] = self.startMigration(plan)
         }
         guard rebalance.inFlight.isEmpty, rebalance.pending.isEmpty else { return true }
         self.outbox.logEvent(
@@ -114,100 +87,59 @@ extension Node {
 
     /// Starts a planned move, unless the service or the destination has changed since the plan was
     /// made.
-    private mutating func startMigration(_ move: ServiceRebalancePlan.Move) -> Rebalance.Migration?
+    private mutating func startMigration(_ plan: ServiceRebalancePlan.Move, returnCount: Int = 0)
+        -> Rebalance.Migration?
     {
-        guard let record = self.learner.keys[move.key]?.record, record.isMovable,
-            record.holder?.session.host == move.from, let spec = record.job?.spec,
-            self.canRun(move.to, spec.placement),
+        guard let record = self.learner.keys[plan.key]?.record, record.isMovable, !record.isLeaving,
+            record.holder?.session.host == plan.from, returnCount < Self.maximumInterruptions,
+            self.candidates.contains(where: { $0.host == plan.to && record.fits($0) }),
+            self.isUp(plan.to),
             // C17: the service would not start again.
             self.unmetDependencies(of: record).isEmpty
         else { return nil }
-        let timeout = spec.moveTimeout
-        var migration = Rebalance.Migration(
-            from: move.from, to: move.to, token: record.token, timeout: timeout,
-            deadlineNanoseconds: self.outbox.deadline(after: timeout))
-        self.proposeMove(move.key, &migration)
-        return migration
+        let move = JobMove(
+            after: record, from: plan.from, to: plan.to, needsTurn: plan.key.template != nil)
+        self.propose(move, of: plan.key, record)
+        return Rebalance.Migration(
+            plan: plan, watch: MoveWatch(move, record, self.outbox), returnCount: returnCount)
     }
 
-    private func canRun(_ host: HostName, _ placement: Placement) -> Bool {
-        self.isUp(host)
-            && self.candidates.contains {
-                $0.host == host && PlacementOrder.isEligible($0, placement)
-            }
-    }
-
-    /// Proposes to set a service's destination, unless the record already contains it.
-    ///
-    /// The original host may reclaim the service if the destination is too slow. Each attempt
-    /// interrupts the service, so the attempts are limited. A service that a third host has claimed
-    /// stays there.
-    private mutating func proposeMove(_ key: Key, _ migration: inout Rebalance.Migration) {
-        guard let record = self.learner.keys[key]?.record, record.isMovable,
-            // A failed service may be between two runs.
-            record.holder.map({ $0.session.host == migration.from }) ?? migration.isRollback,
-            record.destination != migration.to,
-            !record.hostFailures.avoids(migration.to),
-            let spec = record.job?.spec, self.canRun(migration.to, spec.placement),
+    /// Checks a move in flight, and returns `nil` if it is over.
+    private mutating func advance(_ migration: Rebalance.Migration, _ rebalance: inout Rebalance)
+        -> Rebalance.Migration?
+    {
+        let (plan, key) = (migration.plan, migration.plan.key)
+        guard let record = self.learner.keys[key]?.record else { return nil }
+        // The time for a move counts neither without a quorum nor before its turn.
+        guard self.quorumHistory.isAvailable, record.move?.phase != .waiting,
             !self.proposals.isQueued(.move(key), at: .key(key))
-        else { return }
-        let count = migration.interruptions?.count ?? 0
-        if migration.interruptions?.token != record.token {
-            guard count < Self.maximumInterruptions else { return }
-            migration.interruptions = (record.token, count + 1)
+        else {
+            var migration = migration
+            migration.watch = MoveWatch(migration.watch.move, record, self.outbox)
+            return migration
         }
-        self.submit(
-            .key(.move(to: migration.to, record.token)), to: .key(key), for: .move(key),
-            within: .seconds(2))
-    }
-
-    /// Returns whether a service has reached its restart limit or left its destination (C15) since
-    /// it was moved.
-    private func hasFailed(_ key: Key, _ migration: Rebalance.Migration) -> Bool {
-        guard let record = self.learner.keys[key]?.record else { return false }
-        return record.token > migration.token
-            && (record.idleReason == .gaveUp || record.hostFailures.avoids(migration.to))
-    }
-
-    /// Moves a service back to its original host, unless it is no longer restarted or runs on a
-    /// third host.
-    private mutating func rollBack(
-        _ key: Key, _ migration: Rebalance.Migration
-    ) -> Rebalance.Migration? {
-        guard let record = self.learner.keys[key]?.record, record.isMovable,
-            record.holder.map({ $0.session.host == migration.to }) ?? true
-        else { return nil }
-        var rollback = Rebalance.Migration(
-            from: migration.to, to: migration.from, token: record.token, timeout: migration.timeout,
-            deadlineNanoseconds: self.outbox.deadline(after: migration.timeout))
-        rollback.isRollback = true
-        self.proposeMove(key, &rollback)
-        return rollback
-    }
-
-    /// Returns whether a move is complete, because the service is running again or no longer needs
-    /// to run.
-    private func isMigrationComplete(_ key: Key, _ migration: Rebalance.Migration) -> Bool {
-        guard let cached = self.learner.keys[key] else { return true }
-        guard cached.record.isMovable else { return cached.record.idleReason != .gaveUp }
-        if let host = cached.record.holder?.session.host, host != migration.from,
-            host != migration.to
-        {
-            // A third host has claimed the service, and may keep it.
-            return cached.record.holder?.isReady == true
+        guard let move = record.move, move.number >= migration.watch.move.number else {
+            return self.startMigration(plan, returnCount: migration.returnCount)
         }
-        return migration.run.map { self.outbox.hasExpired($0.stableAt) } ?? false
-    }
-
-    /// Returns the token of a service's run on its new host, and the monotonic time in nanoseconds
-    /// at which that run counts as stable.
-    private func destinationRun(
-        of key: Key, _ migration: Rebalance.Migration
-    ) -> (token: Token, stableAt: Int64)? {
-        guard let record = self.learner.keys[key]?.record, record.token > migration.token,
-            let holder = record.holder, holder.session.host == migration.to, holder.isReady
-        else { return nil }
-        return migration.run?.token == record.token
-            ? migration.run : (record.token, self.outbox.deadline(after: Self.minimumUptime))
+        if move.phase == .started {
+            guard self.outbox.hasExpired(migration.watch.deadlineNanoseconds) else {
+                return migration
+            }
+            let back = JobMove(
+                after: record, from: plan.to, to: plan.from, needsTurn: key.template != nil)
+            if record.holder?.isReady == false { self.propose(back, of: key, record) }
+        } else if !move.isFailure {
+            if record.holder?.session.host == plan.to { rebalance.movedCount += 1 }
+            guard move.number == migration.watch.move.number else { return nil }
+            // The original host reclaims the service if the destination is too slow.
+            return self.startMigration(plan, returnCount: migration.returnCount + 1)
+        }
+        self.outbox.logEvent(
+            .balanced, key: key, host: plan.to,
+            "\(key) did not move: \(move.reason ?? "it did not start on \(plan.to) in time"). "
+                + "Balancing stopped (moves canceled: \(rebalance.pending.count))")
+        // If one service cannot start on the destination, the others probably cannot either.
+        rebalance.pending = []
+        return nil
     }
 }

@@ -5,22 +5,10 @@ import HoldfastRecords
 struct Rebalance: Sendable {
     /// An in-flight move of a service to another host.
     struct Migration: Sendable {
-        let from: HostName
-        let to: HostName
-        /// The fencing token of the holding that the move ends.
-        let token: Token
-        /// The maximum duration of the move.
-        let timeout: Duration
-        /// The monotonic time at which the move is abandoned.
-        var deadlineNanoseconds: Int64
-        /// The token of the run on the new host, and the monotonic time in nanoseconds at which
-        /// that run counts as stable.
-        var run: (token: Token, stableAt: Int64)?
-        /// The token of the last holding that this move interrupted, and the number of
-        /// interruptions.
-        var interruptions: (token: Token, count: Int)?
-        /// Whether the service failed to start on its destination and is moving back.
-        var isRollback = false
+        let plan: ServiceRebalancePlan.Move
+        var watch: MoveWatch
+        /// How often the service has been stopped and has started on its original host again.
+        var returnCount = 0
     }
 
     enum Phase: Equatable, Sendable {

@@ -38,6 +38,8 @@ package struct Run: Hashable, Sendable {
     var stopReason = StopReason.notRequested
     /// Whether the guard has reported that it is stopping the run.
     var isStopping = false
+    /// The monotonic time at which a ready run that follows a move works.
+    var worksAtNanoseconds: Int64?
     /// The dependencies that the guard was last told of, or `nil` for a run that was adopted.
     var dependencies: [Key]? = []
     /// Whether the change that frees the key is in flight.

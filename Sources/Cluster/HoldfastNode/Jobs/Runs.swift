@@ -214,6 +214,15 @@ package struct Runs: Hashable, Sendable {
         return run.stopReason == .notRequested
     }
 
+    /// Returns the time until a ready run works, counted from the first call.
+    mutating func timeUntilWorking(_ key: Key, _ outbox: Outbox) -> Duration {
+        let end =
+            self.runs[key]?.worksAtNanoseconds
+            ?? outbox.deadline(after: ServiceCondition.minimumHealthyTime)
+        self.runs[key]?.worksAtNanoseconds = end
+        return .nanoseconds(end - outbox.deadline(after: .zero))
+    }
+
     /// Stops a run so that another host can claim its key (C9).
     mutating func handOver(_ key: Key, _ outbox: inout Outbox) { self.stop(key, .moving, &outbox) }
 

@@ -66,6 +66,9 @@ extension Node {
         self.clock.recordPast(record.since)
         if !wasKnown { self.emitEvents(host, before, record) }
         if before?.drain != nil || record.drain != nil { self.updateDrains() }
+        if host == self.settings.host, before?.drain != nil, record.drain != nil {
+            self.startScan(of: .keysOf(host))
+        }
         if self.outbox.timers.isSet(.reconcileVoters) {
             self.outbox.setTimer(.reconcileVoters, within: .milliseconds(20))
         }

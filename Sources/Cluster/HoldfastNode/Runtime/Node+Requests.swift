@@ -84,6 +84,9 @@ extension Node {
     mutating func submit(_ change: RequestedJobChange, of key: Key, for id: RequestID) {
         let nonce = self.outbox.randomness.nextIdentifier()
         var keyChange = change.keyChange(nonce, at: self.wall)
+        if case .move(let host) = change, key.template != nil {
+            keyChange = .requestMove(to: host, request: nonce, needsTurn: true)
+        }
         if case .schedule(.resume(_, let now, _)) = keyChange {
             keyChange = .schedule(
                 .resume(
@@ -129,7 +132,11 @@ extension Node {
             }
         case .lock(let key, let nonce, let kind):
             self.didChangeLock(key, nonce, kind, outcome)
-        case .closeSession, .background, .move, .startDependency: break
+        case .move(let key):
+            if self.runs[key] != nil {
+                self.outbox.setTimer(.reconcile(key), within: Runs.retryDelay)
+            }
+        case .closeSession, .background, .startDependency: break
         case .readDependency(let key): self.didReadDependency(of: key, outcome)
         case .refresh(let register, let cached):
             switch outcome {
@@ -225,6 +232,7 @@ extension RequestedJobChange {
         case .restart: .restart(request: nonce, at: now)
         case .automatic(let change): .automatic(change, request: nonce, at: now)
         case .move(let host): .requestMove(to: host, request: nonce)
+        case .decideMove(let move): .move(move, move.token)
         case .pauseQueue(let pause): .pauseQueue(pause, request: nonce)
         case .schedule(.runNow): .schedule(.runNow(request: nonce, at: now))
         case .schedule(.pause(let duration, let note)):

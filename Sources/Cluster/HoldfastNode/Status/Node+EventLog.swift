@@ -15,6 +15,14 @@ extension Node {
         self.emitDefinitionEvents(key, before, now)
         self.emitLockEvents(key, before?.lock, now.lock)
         self.emitEndEvent(key, before, now)
+        if let move = now.move, move != before?.move,
+            move.phase == .blocked || move.phase == .refused
+        {
+            self.outbox.logEvent(
+                .moveBlocked, key: key, host: move.origin, token: now.token,
+                "cannot move off \(move.drain == nil ? "" : "draining host ")\(move.origin): \(move.reason ?? "")"
+            )
+        }
         let previous = now.token == before?.token ? before?.holder : nil
         if let holder = now.holder,
             previous == nil || previous?.status == nil && holder.status != nil

@@ -1,7 +1,7 @@
 package import HoldfastCore
 
 extension HostRecord {
-    private static let format: UInt8 = 3
+    private static let format: UInt8 = 4
 
     /// The encoded host record: a format version, followed by the fields in order.
     package var bytes: [UInt8] {
@@ -16,6 +16,7 @@ extension HostRecord {
         out.write(self.key) { $0.write($1) }
         out.write(list: self.formerDirectories) { $0.write($1) }
         out.write(self.isWitness)
+        out.write(self.drainCount)
         out.write(self.unknownFields)
         return out.bytes
     }
@@ -40,6 +41,7 @@ extension HostRecord {
             try r.identifier()
         }
         self.isWitness = try input.bool()
+        self.drainCount = try input.counter()
         self.unknownFields = try input.finishWithUnknownFields()
     }
 }

@@ -32,6 +32,8 @@ package struct HostRecord: StoredRecord, Hashable, Sendable {
     package var since: WallTime
     /// The host's drain, or `nil` if the host accepts jobs.
     package var drain: Drain?
+    /// The number of requests to drain the host, each of which retries the moves that have failed (C32).
+    package var drainCount: UInt64 = 0
     /// Whether the host only votes, and never runs a job (M18).
     package var isWitness = false
     /// The fields of a later release, which a rewrite keeps.

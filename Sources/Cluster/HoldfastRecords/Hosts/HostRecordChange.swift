@@ -56,6 +56,7 @@ package enum HostRecordChange: Hashable, Sendable {
                 acceptor: acceptor, status: .member, address: address, since: now,
                 lastRequest: request)
             next.isWitness = isWitness
+            next.drainCount = record?.drainCount ?? 0
             // The host that created the cluster may have no record.
             let former =
                 record.map { $0.formerDirectories + [$0.acceptor] } ?? replaces.map { [$0] } ?? []
@@ -74,7 +75,8 @@ package enum HostRecordChange: Hashable, Sendable {
         case .drain(let acceptor, let drain, let request, let now):
             var next = record ?? Self.founderRecord(acceptor, request, now)
             guard next.acceptor == acceptor, next.isMember else { return .keep(.unknownHost) }
-            guard next.drain != drain else { return .keep(.already) }
+            guard drain != nil || next.drain != nil else { return .keep(.already) }
+            if drain != nil { next.drainCount = min(next.drainCount + 1, Limits.counter) }
             next.drain = drain
             next.lastRequest = request
             return .write(next)

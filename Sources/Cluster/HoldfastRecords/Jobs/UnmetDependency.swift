@@ -176,8 +176,7 @@ extension KeyRecord {
             return self.isScheduled && self.holder == nil ? .awaitsTick : .notFinished
         }
         guard let holder = self.holder, holder.generation == job.generation,
-            !isClosed(holder.session),
-            self.destination ?? holder.session.host == holder.session.host
+            !isClosed(holder.session)
         else { return .notReady }
         // mutant c16StoppingIsNotReady: false
         let isStopping = holder.isStopping

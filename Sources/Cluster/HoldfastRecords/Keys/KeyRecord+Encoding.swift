@@ -23,6 +23,7 @@ extension KeyRecord {
         out.write(self.lock) { $0.write($1) }
         out.write(self.schedule) { $0.write($1) }
         out.write(self.destination) { $0.write($1.text) }
+        out.write(self.move) { $0.write($1) }
         out.write(self.queuePause) { $0.write($1) }
         out.write(self.hostFailures)
         out.writeVarint(self.definitionToken)
@@ -64,6 +65,7 @@ extension KeyRecord {
         self.lock = try input.optional { (r) throws(WireFormatError) in try r.lockState() }
         self.schedule = try input.optional { (r) throws(WireFormatError) in try r.scheduleState() }
         self.destination = try input.optional { (r) throws(WireFormatError) in try r.hostName() }
+        if try input.bool() { self.move = try input.jobMove() }
         self.queuePause = try input.optional { (r) throws(WireFormatError) in try r.pause() }
         self.hostFailures = try input.hostFailures()
         self.definitionToken = try input.varint()

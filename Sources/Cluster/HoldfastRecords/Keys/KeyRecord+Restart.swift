@@ -17,7 +17,10 @@ extension KeyRecord {
     /// Ends a holding with its host's exit report, and decides whether and when the job restarts
     /// (C3).
     mutating func endHolding(_ holder: Holder, _ report: KeyRecordChange.ExitReport) {
-        defer { self.addLastRunToTotals(of: holder) }
+        defer {
+            self.updateMoveAfterRun()
+            self.addLastRunToTotals(of: holder)
+        }
         let wasComplete = self.isComplete
         self.holder = nil
         if report.termination != .neverStarted { self.losses = 0 }
@@ -81,7 +84,10 @@ extension KeyRecord {
     ///
     /// The exit status of its process is unknown.
     mutating func loseHolding(_ holder: Holder, at now: WallTime) {
-        defer { self.addLastRunToTotals(of: holder) }
+        defer {
+            self.updateMoveAfterRun()
+            self.addLastRunToTotals(of: holder)
+        }
         self.holder = nil
         let duration = Duration.milliseconds(max(0, now.milliseconds - holder.since.milliseconds))
         self.lastOutcome = RunOutcome(

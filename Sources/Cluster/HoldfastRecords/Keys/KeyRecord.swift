@@ -45,20 +45,24 @@ package struct KeyRecord: StoredRecord, Hashable, Sendable {
     @Indirect package var lock: LockState?
     /// The state of the job's current or former schedule (C7).
     @Indirect package var schedule: ScheduleState?
-    /// The host that should run the job next, to which a current holder hands over the key (C9).
+    /// The host that should run the job next (C9).
     package var destination: HostName? {
         get { self.directives?.destination }
-        set { self.directives = Directives(newValue, self.queuePause, self.unknownFields) }
+        set { self.changeDirectives { $0.destination = newValue } }
+    }
+    package var move: JobMove? {
+        get { self.directives?.move }
+        set { self.changeDirectives { $0.move = newValue } }
     }
     /// The latest pause of the queue, which may have ended (C26).
     package var queuePause: SchedulePause? {
         get { self.directives?.queuePause }
-        set { self.directives = Directives(self.destination, newValue, self.unknownFields) }
+        set { self.changeDirectives { $0.queuePause = newValue } }
     }
     /// The fields of a later release, which a rewrite keeps.
     var unknownFields: UnknownFields {
         get { self.directives?.unknownFields ?? UnknownFields() }
-        set { self.directives = Directives(self.destination, self.queuePause, newValue) }
+        set { self.changeDirectives { $0.unknownFields = newValue } }
     }
     @Indirect private var directives: Directives?
     /// The hosts on which the job has recently failed (C15).
@@ -70,20 +74,19 @@ package struct KeyRecord: StoredRecord, Hashable, Sendable {
 
     /// The rarely set instructions on where and when the key's work runs, which share one box.
     private struct Directives: Hashable, Sendable {
-        let destination: HostName?
-        let queuePause: SchedulePause?
-        let unknownFields: UnknownFields
+        var destination: HostName?
+        @Indirect var move: JobMove?
+        var queuePause: SchedulePause?
+        var unknownFields = UnknownFields()
+    }
 
-        init?(
-            _ destination: HostName?, _ queuePause: SchedulePause?, _ unknownFields: UnknownFields
-        ) {
-            guard destination != nil || queuePause != nil || !unknownFields.isEmpty else {
-                return nil
-            }
-            (self.destination, self.queuePause, self.unknownFields) = (
-                destination, queuePause, unknownFields
-            )
-        }
+    private mutating func changeDirectives(_ change: (inout Directives) -> Void) {
+        var next = self.directives ?? Directives()
+        change(&next)
+        let isEmpty =
+            next.destination == nil && next.move == nil && next.queuePause == nil
+            && next.unknownFields.isEmpty
+        self.directives = isEmpty ? nil : next
     }
 
     /// The traces of user requests, which share one box because a lock has none.

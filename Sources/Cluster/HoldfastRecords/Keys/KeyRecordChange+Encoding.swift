@@ -49,16 +49,17 @@ extension ByteWriter {
         case .schedule(let change):
             self.write(UInt8(12))
             self.write(change)
-        case .move(let host, let token):
+        case .move(let move, let token):
             self.write(UInt8(13))
-            self.write(host.text)
+            self.write(move)
             self.write(token)
         case .pauseQueue(let pause, let request):
             self.writeHeader(40, request)
             self.write(pause) { $0.write($1) }
-        case .requestMove(let host, let request):
+        case .requestMove(let host, let request, let needsTurn):
             self.writeHeader(14, request)
             self.write(host.text)
+            self.write(needsTurn)
         case .automatic(let change, let request, let now):
             self.writeHeader(15, request)
             self.write(change)
@@ -83,7 +84,7 @@ extension ByteReader {
         if tag == 10 { return .reap(at: try self.wallTime()) }
         if tag == 11 { return .lock(try self.lockChange()) }
         if tag == 12 { return .schedule(try self.scheduleChange()) }
-        if tag == 13 { return .move(to: try self.hostName(), try self.counter()) }
+        if tag == 13 { return .move(try self.jobMove(), try self.counter()) }
         let nonce = try self.identifier()
         switch tag {
         case 1: return .declare(try self.jobSpec(), request: nonce)
@@ -111,7 +112,8 @@ extension ByteReader {
         case 40:
             return .pauseQueue(
                 try self.optional { (r) throws(WireFormatError) in try r.pause() }, request: nonce)
-        case 14: return .requestMove(to: try self.hostName(), request: nonce)
+        case 14:
+            return .requestMove(to: try self.hostName(), request: nonce, needsTurn: try self.bool())
         case 15:
             return .automatic(
                 try self.automaticJobChange(), request: nonce, at: try self.wallTime())

@@ -46,10 +46,10 @@ package enum KeyRecordChange: Hashable, Sendable {
     case reap(at: WallTime)
     case lock(LockChange)
     case schedule(ScheduleChange)
-    /// Asks the holder with this token to hand the key over to another host (C9).
-    case move(to: HostName, Token)
+    /// Records a move or its next phase, unless the key's token has changed (C9, C32).
+    indirect case move(JobMove, Token)
     /// Moves the job at a user's request, whether it is running, in backoff or abandoned (C9).
-    case requestMove(to: HostName, request: Nonce)
+    case requestMove(to: HostName, request: Nonce, needsTurn: Bool = false)
     /// Replaces the pause of a queue, or resumes the queue if the pause is `nil` (C26).
     case pauseQueue(SchedulePause?, request: Nonce)
 
@@ -135,9 +135,11 @@ package enum KeyRecordChange: Hashable, Sendable {
         to record: KeyRecord?, counter: UInt64, isClosed: (SessionID) -> Bool
     ) -> Result {
         let result = self.evaluate(on: record, counter: counter, isClosed: isClosed)
-        guard case .write(var next) = result, next.holder == nil, next.job?.isTransient == true
+        guard case .write(var next) = result,
+            next.move != nil || next.holder == nil && next.job?.isTransient == true
         else { return result }
-        next.dropCopiedDefinition()
+        next.endObsoleteMove()
+        if next.job?.isTransient == true { next.dropCopiedDefinition() }
         return .write(next)
     }
 
@@ -268,23 +270,20 @@ package enum KeyRecordChange: Hashable, Sendable {
             return change.apply(to: next, counter: counter, isClosed: isClosed)
         case .schedule(let change):
             return change.apply(to: next, counter: counter, isClosed: isClosed)
-        case .move(let host, let token):
-            guard next.token == token, next.holder?.session.host != host,
-                next.destination != host
-            else { return .keep(.already) }
+        case .move(let move, let token):
             guard next.isMovable else { return .keep(.notWanted) }
-            next.destination = host
-            return .write(next)
-        case .requestMove(let host, let request):
+            return next.token == token && next.advance(move) ? .write(next) : .keep(.already)
+        case .requestMove(let host, let request, let needsTurn):
             guard next.job != nil else { return .keep(.unknownKey) }
             if next.idleReason == .gaveUp { next.idleReason = .none }
             guard next.isMovable else { return .keep(.notWanted) }
-            guard next.holder?.session.host != host || next.destination != nil else {
-                return .keep(.already)
-            }
+            let stays = next.holder?.session.host == host && !next.isLeaving
+            guard !stays || next.move?.phase == .waiting else { return .keep(.already) }
             Self.resetRestartState(&next)
-            next.hostFailures.remove(host)
-            (next.destination, next.lastRequest) = (host, request)
+            let origin = (next.holder?.session ?? next.lastOutcome?.session)?.host ?? host
+            let move = JobMove(after: next, from: origin, to: host, needsTurn: needsTurn)
+            next.begin(stays ? move.advanced(to: .done) : move)
+            next.lastRequest = request
             return .write(next)
         case .pauseQueue(let pause, let request):
             guard let job = next.job else { return .keep(.unknownKey) }
@@ -311,7 +310,7 @@ package enum KeyRecordChange: Hashable, Sendable {
         switch self {
         case .declare(_, let request), .run(_, let request), .remove(let request),
             .start(let request, _), .stop(let request), .restart(let request, _),
-            .automatic(_, let request, _), .requestMove(_, let request),
+            .automatic(_, let request, _), .requestMove(_, let request, _),
             .pauseQueue(_, let request):
             return record.lastRequest == request
         case .update(_, let request, _): return record.lastRequest == request
@@ -324,9 +323,7 @@ package enum KeyRecordChange: Hashable, Sendable {
                     == RunStatus(processID: processID, isReady: isReady, text: text)
         case .lock(.acquire(let entry, _, _)):
             return record.lock?.contains(entry.nonce, of: entry.session) ?? false
-        case .move(let host, let token):
-            return record.destination == host && record.token == token
-        case .free, .reap, .lock:
+        case .free, .reap, .lock, .move:
             return false
         case .schedule(let change):
             return change.isApplied(in: record)

@@ -44,12 +44,14 @@ extension KeyRecord {
             return self.idleReason != .none && last == .failed ? .broken : .idle
         }
         guard isReachable else { return canStart() ? .pending : .broken }
-        if self.isServing, age >= ServiceCondition.minimumHealthyTime { return .works }
+        // After a move, the holder records that the run works, which a stale cache cannot feign.
+        let isMoving = self.move?.phase == .started
+        if self.isServing, age >= ServiceCondition.minimumHealthyTime, !isMoving { return .works }
         if age > self.delay + spec.moveTimeout || self.holder == nil && !canStart() {
             return .broken
         }
         // An earlier run says nothing about one that is being replaced.
-        if self.holder?.isReady == true && !self.isServing { return .pending }
+        if isMoving || self.holder?.isReady == true && !self.isServing { return .pending }
         return last == .failed ? .broken : last == .succeeded ? .idle : .pending
     }
 }

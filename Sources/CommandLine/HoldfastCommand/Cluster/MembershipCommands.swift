@@ -328,17 +328,19 @@ struct DrainCommand: ParsableCommand {
         commandName: "drain",
         abstract: "Move services off a host and start no new jobs there.",
         discussion: """
-            Services move to other hosts. Those that take time to become ready move in turn, and \
-            a service moves before the services that it depends on. Scheduled runs and lock \
-            holders on the host continue until they finish. Use --timeout to wait for all of them. A \
-            voter remains a voter.
+            Services move to other hosts, and the command waits until they work there. They continue \
+            if you interrupt it. The instances of a template move one at a time, and a service moves \
+            before the services that it depends on. Scheduled runs and lock holders on the host \
+            continue until they finish. Use --timeout to wait for those too. A voter remains a voter.
 
-            A drained host still takes work if the other hosts that could do it are down.
+            A drained host still takes work if the other hosts that could do it are down, and takes \
+            back a service that fails on them. Run the command again to retry that service.
 
             The drain lasts until --for expires or you run 'holdfast undrain'.
 
             EXIT STATUS:
-              0   The host is draining. With --timeout, it is empty and its services are ready.
+              0   Every service that has moved works. With --timeout, the host is also empty.
+              1   A service failed after its move, or could not be stopped safely.
               65  The host does not exist.
               69  There is no quorum, or the agent is unreachable.
               75  Something was still running or moving when --timeout expired.
@@ -350,8 +352,6 @@ struct DrainCommand: ParsableCommand {
               # Drain h2 for 30 minutes.
               holdfast drain h2 --for 30m
             """)
-
-    private static let pollIntervalMicroseconds: useconds_t = 200_000
 
     @Argument(
         help: .init("The host to drain. (default: this host)", valueName: "host"),
@@ -367,7 +367,7 @@ struct DrainCommand: ParsableCommand {
 
     @Option(
         help: .init(
-            "Maximum time to wait until the host is empty. (default: do not wait)",
+            "Maximum time to wait until the host is empty. (default: wait only for services)",
             valueName: "duration"),
         transform: Duration.waitArgument)
     var timeout: Duration?
@@ -382,83 +382,8 @@ struct DrainCommand: ParsableCommand {
         let client = try self.options.connection.client()
         let host = try self.named ?? client.wait { try await $0.status() }.host
         try self.options.show(client.wait { try await $0.drain(host, for: self.duration) })
-        guard let wait = CommandDeadline.remaining else { return }
-        let deadline = ContinuousClock.now + wait
-        let remaining = try self.waitUntilEmpty(host, client, timeout: wait)
-        guard remaining.isEmpty else {
-            let names =
-                remaining.prefix(5).joined(separator: ", ") + (remaining.count > 5 ? ", …" : "")
-            throw CommandFailure(
-                summary: "\(host) still has \(remaining.count) "
-                    + (remaining.count == 1 ? "job or lock" : "jobs or locks"), why: names,
-                next: "the drain continues. Run the command again to wait longer, or see "
-                    + "'holdfast ps'", exitStatus: .temporary)
-        }
-        try self.waitUntilReady(host, client, until: deadline)
-        if !self.options.json { Output.line("\(host) is empty") }
-    }
-
-    /// Waits until each service that has left a host is ready or has failed.
-    ///
-    /// - Throws: `CommandFailure` if a service is still starting at the deadline.
-    private func waitUntilReady(
-        _ host: String, _ client: HoldfastClient, until deadline: ContinuousClock.Instant
-    ) throws {
-        var awaited: Set<String> = []
-        while true {
-            let keys = try client.send(
-                EndpointRequest(.listKeys).with(.omitDefinitions, true)
-                    .with(.keyStates, [.pending, .starting, .backoff, .failed])
-            ).keys.filter { [.pending, .starting, .backoff, .failed].contains($0.phase) }
-            for key in keys {
-                guard let last = key.last, last.failed, awaited.remove(key.key) != nil else {
-                    continue
-                }
-                Output.error(
-                    TerminalSanitizer.sanitize(
-                        "warning: job '\(key.key)' failed on \(last.host): "
-                            + Formatting.outcome(last)))
-            }
-            let moving = keys.filter { $0.last?.host == host && $0.last?.exitReason == .stopped }
-            guard let first = moving.first else { return }
-            guard ContinuousClock.now < deadline else {
-                throw CommandFailure(
-                    summary: "\(host) is empty, but '\(first.key)' is not ready elsewhere",
-                    why: "its state is \(first.stateText)"
-                        + (first.host.map { " on \($0)" } ?? "")
-                        + (first.reason.map { ": \($0)" } ?? ""),
-                    next: "run the command again with a longer --timeout", exitStatus: .temporary)
-            }
-            awaited.formUnion(moving.map(\.key))
-            usleep(Self.pollIntervalMicroseconds)
-        }
-    }
-
-    /// Waits up to `wait` until a host has no jobs or lock holders, and returns the names of any
-    /// that remain.
-    private func waitUntilEmpty(
-        _ host: String, _ client: HoldfastClient, timeout wait: Duration
-    ) throws -> [String] {
-        let start = ContinuousClock.now
-        while true {
-            let hasTimedOut = start.duration(to: .now) >= wait
-            // Listing all keys is expensive, so poll the host's job count first.
-            let running =
-                try client.wait { try await $0.hosts() }.hosts.first { $0.host == host }?.running
-                ?? 0
-            if running == 0 || hasTimedOut {
-                let keys = try client.send(.listKeys).keys
-                for key in keys {
-                    try key.requireReadable("\(host) is drained, but may not be empty")
-                }
-                let remaining = keys.filter { key in
-                    key.host == host
-                        || key.lock?.holders.contains { $0.host == host } == true
-                }
-                if remaining.isEmpty || hasTimedOut { return remaining.map(\.key) }
-            }
-            usleep(Self.pollIntervalMicroseconds)
-        }
+        try DrainWatcher(hosts: [host], client: client).wait()
+        if self.timeout != nil, !self.options.json { Output.line("\(host) is empty") }
     }
 }
 
@@ -544,15 +469,20 @@ struct BalanceCommand: ParsableCommand {
         }
         let left = moves.filter { move in
             guard let key = keys[ByteEqualString(move.key)] else { return false }
-            if key.phase == .running { return key.host != move.to }
+            if key.phase == .running { return key.host != move.to || key.move?.state == .failed }
             return key.last?.host != move.to || key.last?.hasSucceeded != true
         }
-        guard let first = left.first else { return }
+        let failed = left.compactMap { keys[ByteEqualString($0.key)] }.first {
+            $0.move?.state == .failed
+        }
+        guard let first = failed?.key ?? left.first?.key else { return }
         throw CommandFailure(
             summary:
                 "\(left.count) of \(Formatting.count(moves.count, "job")) did not move as planned",
-            why: Formatting.names(left.map(\.key)),
-            next: "run 'holdfast show \(shell: first.key)' for the cause",
+            why: failed?.move?.reason.map {
+                "the move of '\(first)' ended the operation, because \($0)"
+            } ?? Formatting.names(left.map(\.key)),
+            next: "run 'holdfast show \(shell: first)' for the cause",
             exitStatus: .negative)
     }
 }
@@ -564,10 +494,12 @@ struct UndrainCommand: ParsableCommand {
         abstract: "Let a drained host run jobs again.",
         discussion: """
             Services do not move back automatically. Run 'holdfast balance' to spread them across \
-            the hosts.
+            the hosts. Services that had to stay on other drained hosts move now, and the command \
+            waits until they work.
 
             EXIT STATUS:
               0   The host accepts jobs.
+              1   The host accepts jobs, but a service failed after its move, or could not be stopped safely.
               65  The host does not exist.
               69  There is no quorum, or the agent is unreachable.
 
@@ -586,6 +518,12 @@ struct UndrainCommand: ParsableCommand {
     func run() throws {
         let client = try self.options.connection.client()
         let host = try self.named ?? client.wait { try await $0.status() }.host
+        let others = try client.wait { try await $0.hosts() }.hosts.filter {
+            $0.isDrained == true && $0.host != host
+        }
+        var watcher = DrainWatcher(hosts: Set(others.map(\.host)), client: client)
+        try watcher.ignoreEarlierFailures()
         try self.options.show(client.wait { try await $0.undrain(host) })
+        try watcher.wait()
     }
 }

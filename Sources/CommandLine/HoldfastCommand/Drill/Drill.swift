@@ -275,6 +275,13 @@ final class Drill {
                 token = run.token
             }
             let isNew = document.token ?? 0 > token
+            if step.action == .move, !isNew, document.phase == .running, let move = document.move {
+                guard move.state != .failed else {
+                    return step.fail(move.reason ?? "", hint: "see 'holdfast ps'")
+                }
+                // The job is up while it waits for the turn of its pool.
+                (self.downSince, deadline) = (polledAt, polledAt + self.timeout)
+            }
             guard isNew, step.action != .move || document.host == step.host else {
                 launchedAfter = polledAt
                 detourSince = isNew && document.phase == .running ? detourSince ?? polledAt : nil

@@ -12,7 +12,8 @@ struct MoveCommand: ParsableCommand {
         usage: "holdfast move KEY … [HOST] [options]",
         discussion: """
             The current run is stopped before the new run starts. The command waits until the new \
-            run is ready or has failed. A job that is waiting to restart, or has reached its \
+            run works or has failed. After a failure, a job that was ready returns. An instance of a \
+            template waits until its siblings work, and the last one that works does not move. A job that is waiting to restart, or has reached its \
             restart limit, starts on the new host immediately.
 
             The move does not pin the job. After a later failure or failover, the job is placed as \
@@ -20,8 +21,8 @@ struct MoveCommand: ParsableCommand {
             turn, until one fails.
 
             EXIT STATUS:
-              0   The job is ready on the new host.
-              1   The job failed there, or another host started it.
+              0   The job works on the new host.
+              1   The job failed there, could not be stopped safely, or started on another host.
               3   The job was not ready when --timeout expired.
               4   The job does not exist.
               65  The job cannot move, or the host cannot take it.
@@ -94,6 +95,7 @@ private struct JobMove {
         if self.waitOptions.json { try Output.json(document) }
         guard !self.waitOptions.noWait else { return }
         try self.check(document, from: before, token: token)
+        if document.token != token { try client.requireStable(document) }
         try RunLocationPrinter.showOutcome(document, quiet: self.waitOptions.json, isNamed: isNamed)
     }
 
@@ -133,10 +135,18 @@ private struct JobMove {
         guard document.phase == .running, let host = document.host,
             self.host.map({ $0 != host }) ?? (host == before.host)
         else { return }
+        if document.token == token, document.move?.isInProgress != true {
+            throw CommandFailure(
+                summary: "cannot move job '\(self.key)'",
+                why: document.move?.reason ?? "another request has canceled the move",
+                next:
+                    "the job keeps running on \(host); check 'holdfast ps', then run the command again",
+                exitStatus: .negative)
+        }
         guard document.token != token else {
             throw CommandFailure(
                 summary: "job '\(self.key)' has not moved yet",
-                why: "it is still stopping on \(host)",
+                why: "it runs on \(host) until the other instances work",
                 next: "the move continues; check it with 'holdfast whereis \(shell: self.key)'",
                 exitStatus: .notRunning)
         }

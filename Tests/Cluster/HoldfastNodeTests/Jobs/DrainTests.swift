@@ -263,6 +263,37 @@ struct DrainTests {
         #expect(cluster.liveRun(of: pinned, on: b).map { $0.token > first.token } == true)
     }
 
+    @Test(
+        "C9: A service that fails on all other hosts returns, and stays until the drain is repeated",
+        arguments: [UInt32?.some(3), nil])
+    func serviceReturns(moveAfter: UInt32?) throws {
+        var cluster = try TestCluster.serving()
+        let (a, job) = (name("a"), key("job"))
+        let spec = Self.service {
+            $0.placement.prefer = Self.pinned(a).require
+            ($0.restart.moveAfter, $0.restart.limit) = (
+                moveAfter, .init(count: 1, within: .seconds(60))
+            )
+        }
+        Self.declare(job, spec, &cluster)
+        cluster.run(for: .seconds(1))
+        Self.drain(a, HostRecord.Drain(until: nil), &cluster)
+        var failureCount = 0
+        for _ in 0..<30 {
+            cluster.run(for: .milliseconds(500))
+            guard let host = cluster.runners(of: job).first, host != a else { continue }
+            cluster.exit(job, on: host, code: 1)
+            failureCount += 1
+        }
+        #expect(cluster.runners(of: job) == [a] && failureCount == (moveAfter == nil ? 1 : 2))
+        #expect(cluster.cachedRecord(job, on: a)?.move?.phase == .recovered)
+        Self.drain(a, HostRecord.Drain(until: nil), &cluster)
+        cluster.run(for: .seconds(6))
+        #expect(
+            cluster.runners(of: job) != [a]
+                && cluster.cachedRecord(job, on: a)?.move?.phase == .done)
+    }
+
     @Test("C9: Ticks and jobs that never restart run to completion on a drained host")
     func oneShotRunsFinishOnDrainedHost() throws {
         var cluster = try TestCluster.serving()
@@ -476,7 +507,7 @@ struct DrainTests {
         }
         #expect(
             Self.events(.balanced, cluster).map(\.text) == [
-                "\(first.key) did not start on \(first.to) and is moving back. "
+                "\(first.key) did not move: it failed on \(first.to): exited 1. "
                     + "Balancing stopped (moves canceled: 7)", "0 services moved",
             ])
         #expect(keys.allSatisfy { cluster.runners(of: $0) == [a] })

@@ -50,15 +50,19 @@ struct MembershipCommandTests {
             (["remove", "h3"], .removeHost, { $0[.host].text == "h3" }),
         ]
         try CommandTests.withServer { server in
+            // A drain also lists the hosts and the jobs.
+            var changes: [Arguments] {
+                server.requests.filter { request in cases.contains { $0.1 === request.endpoint } }
+            }
             for (arguments, endpoint, isExpected) in cases {
                 server.stub(endpoint, Self.document)
                 let command = try CommandOutput.runCLI(
                     arguments, socket: server.socket, input: invitation.text + "\n")
                 #expect(command.output == "done\n" && command.status == 0, "\(arguments)")
-                let request = try #require(server.requests.last)
+                let request = try #require(changes.last)
                 #expect(request.endpoint === endpoint && isExpected(request), "\(arguments)")
             }
-            #expect(server.requests.count == cases.count)
+            #expect(changes.count == cases.count)
             let json = try CommandOutput.runCLI(["voters", "--json"], socket: server.socket)
             #expect(
                 try JSON.decode(MembershipDocument.self, from: json.output.utf8) == Self.document)

@@ -43,6 +43,8 @@ package enum FaultProfile: String, CaseIterable, Sendable {
     case clocks
     /// Most hosts are drained and one is off, while jobs with dependencies and tasks are due.
     case drains
+    /// Drains, moves and balances compete for a pool whose instances fail on some hosts.
+    case pools
     /// The faults of `locks`, while some holders are never killed, and an operator breaks locks.
     case servers
     /// An operator changes the lease duration, while hosts are partitioned and agents restart.
@@ -95,6 +97,14 @@ package enum FaultProfile: String, CaseIterable, Sendable {
         case .distance: return Self.distance(seed)
         case .clocks: return Self.clocks(seed)
         case .drains: return Self.drains(seed)
+        case .pools:
+            var settings = Self.supervision(seed)
+            (settings.hasPools, settings.hasSchedules, settings.keyCount) = (
+                true, false, 2 + Int(seed % 5) / 2
+            )
+            (settings.hasWitness, settings.faultPhase) = (seed % 8 == 1, .seconds(50))
+            settings.plan.requests = seed % 7 < 3 ? 0.5 : 1.5
+            return settings
         case .durations: return Self.durations(seed)
         case .releases: return Self.releases(seed)
         case .undying:

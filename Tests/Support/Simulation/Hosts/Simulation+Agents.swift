@@ -303,7 +303,10 @@ extension Simulation {
             userID: 0, groupID: 0, supplementaryGroups: [],
             stopSignal: spec.stop.signal, stopGrace: spec.stop.grace,
             onDeadline: LeaseDeadlinePolicy(spec.onQuorumLoss), freezeLimit: spec.freezeLimit)
-        if spec.needsRunner { launchSpec.plan = RunnerPlan(spec.plan).bytes }
+        if spec.needsRunner {
+            launchSpec.plan =
+                RunnerPlan(spec.plan, defaultTimeout: SimulatedRunner.readyTimeout).bytes
+        }
         self.sendToGuard(host, .launch(launchSpec), after: delay)
     }
 }

@@ -197,7 +197,10 @@ extension Simulation {
         self.applyBehavior(runner.behavior, host, name)
         self.scheduleExit(host, name)
         if runner.plan.ready == nil {
-            self.checker.supervision.readyRuns.insert(name)
+            // A job that never answers its probe is never ready.
+            if runner.defect != .hangs || runner.plan.health?.probe == nil {
+                self.checker.supervision.readyRuns.insert(name)
+            }
         } else if runner.defect != .neverReady {
             let delay = self.random.duration(upTo: SimulatedRunner.startupDuration)
             self.schedule(.becomeReady, host, name, after: delay + .milliseconds(1))

@@ -5,6 +5,7 @@ import HoldfastRecords
 /// The invariant checker's record of hooks, probes, readiness and dependencies.
 struct SupervisionCheckerState: Sendable {
     var isEnabled = false
+    var pool: PoolCheckerState?
     /// How long ago a dependency may have been met when its dependent is launched.
     ///
     /// Under faults there is no limit, because a host's cache can be arbitrarily old.
@@ -47,6 +48,9 @@ extension InvariantChecker {
 
     mutating func checkReadiness(_ key: String, _ record: KeyRecord) {
         guard self.supervision.isEnabled else { return }
+        if let problem = self.supervision.pool?.observe(key, record, at: self.now) {
+            self.fail(.stopsDoNotOverlap, problem)
+        }
         let name = RunID(key: key, token: record.token)
         if record.holder?.isReady == true, !self.supervision.readyRuns.contains(name) {
             self.fail(.truthfulSupervision, "\(name) is recorded as ready, but never was")

@@ -64,6 +64,10 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         case timeIsSteady = "I38"
         /// Work that is due runs or has a recorded reason, if there is a quorum and a host that may run it.
         case dueWorkRuns = "I39"
+        /// The voluntary stops in a pool do not overlap, and spare its last ready instance.
+        case stopsDoNotOverlap = "I40"
+        /// Every drain, move and balance ends, or has a recorded reason.
+        case movesEnd = "I41"
         /// A view allocates each sequence number once, and none that a member knows to be in use.
         case allocatedOnce = "N3"
         /// A returned sequence number is durable on all members of the view.

@@ -200,6 +200,7 @@ extension JobDefinitionModel.Operation: CustomStringConvertible {
         case .change(.automatic(let change)): "\(change)"
         case .change(.move(let host)): "move to \(host)"
         case .change(.schedule(let change)): "\(change)"
+        case .change(.decideMove(let move)): "set the move to \(move.phase)"
         case .change(.pauseQueue(let pause)): pause == nil ? "resume" : "pause"
         }
     }

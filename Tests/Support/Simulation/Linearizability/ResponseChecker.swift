@@ -53,7 +53,9 @@ struct ResponseChecker: Sendable {
             switch change {
             case .declare(let declared), .run(let declared): spec = declared
             case .update(let update): spec = update.spec
-            case .remove, .start, .stop, .restart, .move, .schedule, .automatic, .pauseQueue: break
+            case .remove, .start, .stop, .restart, .move, .decideMove, .schedule, .automatic,
+                .pauseQueue:
+                break
             }
         }
         self.pending[self.lastRequest] = PendingRequest(

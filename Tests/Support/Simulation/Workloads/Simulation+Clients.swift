@@ -13,6 +13,7 @@ extension Simulation {
 
     mutating func sendRandomRequest() {
         guard !self.haveFaultsEnded else { return }
+        if self.settings.hasPools { return self.sendPoolRequest() }
         if self.settings.hasSupervision { return self.sendSupervisionRequest() }
         if !self.entries.isEmpty, self.random.chance(self.settings.entryRequestFraction) {
             return self.requestEntry()
@@ -102,6 +103,8 @@ extension Simulation {
         case .change(let key, .stop): "stop \(key)"
         case .change(let key, .restart): "restart \(key)"
         case .change(let key, .move(let host)): "move \(key) to \(host)"
+        case .change(let key, .decideMove(let move)):
+            "set move \(move.number) of \(key) to \(move.phase)"
         case .change(let key, .schedule(let change)): "\(change) of \(key)"
         case .change(let key, .pauseQueue(let pause)): "\(pause == nil ? "resume" : "pause") \(key)"
         case .listKeys: "list the keys"

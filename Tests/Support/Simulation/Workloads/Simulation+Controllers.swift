@@ -121,19 +121,20 @@ extension Simulation {
 
     /// Creates the controllers of an agent that has just started.
     mutating func startControllers(_ host: Int, at now: EventTime) {
-        guard self.settings.hasControllers, let health = self.hosts[host].node?.health(at: now)
+        guard let health = self.hosts[host].node?.health(at: now)
         else { return }
         let prefix = ControllerWorkload.hookPrefix
         self.controllers.agents[host] = ControllerWorkload.Agent(
             cache: ClusterCache(host: self.names[host], health: health),
-            manager: ControllerManager(
-                .init(hookPrefix: prefix, temporaryPrefixes: [prefix]),
-                randomness: SeededRandom(seed: self.random.next())))
+            manager: !self.settings.hasControllers
+                ? ControllerManager()
+                : ControllerManager(
+                    .init(hookPrefix: prefix, temporaryPrefixes: [prefix]),
+                    randomness: SeededRandom(seed: self.random.next())))
     }
 
     /// Applies an effect of a host's node to its cache and controllers.
     mutating func notifyControllers(of effect: NodeEffect, on host: Int) {
-        guard self.settings.hasControllers else { return }
         switch effect {
         case .learned(let update):
             self.controllers.agents[host]?.cache.learn(update)
@@ -175,7 +176,7 @@ extension Simulation {
     ///
     /// Some requests are delayed by seconds, so that they are based on stale records.
     private mutating func sendLater(_ request: NodeRequest, _ id: RequestID?, on host: Int) {
-        let isLate = !self.haveFaultsEnded && self.random.chance(0.05)
+        let isLate = !self.haveFaultsEnded && self.plan != .faultFree && self.random.chance(0.05)
         let delay = self.random.duration(upTo: isLate ? .seconds(4) : .milliseconds(2))
         self.queue.add(
             .controllerEvent(
@@ -242,6 +243,7 @@ extension Simulation {
             let isText = put.value.first == UInt8(ascii: "{")
             return "put \(entry) if \(put.condition): "
                 + (isText ? String(decoding: put.value, as: UTF8.self) : "\(put.value.count) bytes")
+        case .read, .change(_, .decideMove): return Self.text(request)
         case .change(_, .run(let spec)) where spec.task == nil: return Self.text(request)
         default: return Self.text(ofQueue: request)
         }

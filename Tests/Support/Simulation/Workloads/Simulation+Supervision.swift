@@ -32,7 +32,9 @@ extension Simulation {
 
     /// Ends all drains after the faults have ended.
     mutating func stepSupervision() {
-        guard self.settings.hasSupervision, self.haveFaultsEnded, self.plan.requests > 0 else {
+        guard self.settings.hasSupervision, !self.settings.hasPools, self.haveFaultsEnded,
+            self.plan.requests > 0
+        else {
             return
         }
         for name in self.names where self.chosenHost(name)?.drain != nil {
@@ -65,14 +67,14 @@ extension Simulation {
         return spec
     }
 
-    private mutating func drawPlan(_ spec: inout JobSpec, _ behavior: inout SimulatedJobBehavior) {
+    mutating func drawPlan(_ spec: inout JobSpec, _ behavior: inout SimulatedJobBehavior) {
         var plan = RunPlan()
         var defects: [SimulatedJobBehavior.Defect] = [.launchFails, .exits]
         if self.random.chance(0.5) {
             plan.preStart = (0...self.random.below(2)).map { .init(command: ["hook", "\($0)"]) }
             defects.append(.preStartFails)
         }
-        if self.random.chance(0.25) {
+        if !self.settings.hasPools, self.random.chance(0.25) {
             spec.restart.condition = self.random.pick([.onFailure, .never])
             spec.successCodes = [0, 3]
             behavior.exitCode = self.random.pick([0, 3])

@@ -1,0 +1,107 @@
+import HoldfastCore
+import HoldfastNode
+import HoldfastRecords
+
+/// The chosen records of a pool, from which the overlap of voluntary stops is checked (I40).
+struct PoolCheckerState: Sendable {
+    /// Whether only the moves and the jobs' own defects end runs.
+    let isCalm: Bool
+    var records: [String: KeyRecord] = [:]
+    /// When the present run of each instance became ready.
+    var readySince: [String: VirtualTime] = [:]
+    /// The instances that a move has stopped while they were ready, until they work or are broken.
+    var stops: [String: (token: Token, time: VirtualTime)] = [:]
+
+    /// Notes a chosen record, and returns the violation that it shows.
+    mutating func observe(_ key: String, _ record: KeyRecord, at now: VirtualTime) -> String? {
+        // Clocks drift, so the limits are a little below the minimum healthy time and C18's timeout.
+        self.stops = self.stops.filter { [readySince] other, stop in
+            now - stop.time < .seconds(29) && now - (readySince[other] ?? now) < .milliseconds(4500)
+        }
+        let old = self.records.updateValue(record, forKey: key)
+        let wasServing = old?.isServing == true && old?.token == record.token
+        self.readySince[key] = !record.isServing ? nil : wasServing ? self.readySince[key] : now
+        if let last = record.lastOutcome, last.token > self.stops[key]?.token ?? 0,
+            last.status == .failed || last.status == .succeeded
+        {
+            self.stops[key] = nil
+        }
+        guard wasServing, record.isLeaving, record.move?.wasReady == true else { return nil }
+        self.stops[key] = (record.token, now)
+        if let other = self.stops.keys.filter({ $0 != key }).min() {
+            return "\(key) is stopped while \(other) is moving"
+        }
+        return self.isCalm && self.readySince.isEmpty ? "\(key) was the last ready instance" : nil
+    }
+}
+
+/// The clients and the final check of the `pools` profile.
+extension Simulation {
+    mutating func sendPoolRequest() {
+        let unstarted = self.keys.filter { self.chosen($0)?.token ?? 0 == 0 }
+        guard unstarted.isEmpty else {
+            for key in unstarted where self.chosen(key)?.job == nil { self.declareInstance(key) }
+            return
+        }
+        // Several operators act at once.
+        for _ in 0...self.random.below(2) {
+            let other = self.random.pick(self.names)
+            let request: NodeRequest =
+                switch self.random.below(10) {
+                case 0..<3: .drain(other, HostRecord.Drain(until: nil))
+                case 3..<7: .drain(other, nil)
+                case 7: .rebalance(isDryRun: false)
+                default: .change(self.random.pick(self.keys), .move(to: other))
+                }
+            self.request(request, on: self.random.below(self.hosts.count))
+        }
+    }
+
+    private mutating func declareInstance(_ key: Key) {
+        self.uniqueCounter += 1
+        var spec = JobSpec(command: ["job", "\(self.uniqueCounter)"])
+        spec.restart = RestartPolicy(
+            condition: .always, delay: .milliseconds(100), maximumDelay: .seconds(2))
+        spec.restart.moveAfter = self.random.pick([1, 2, 3])
+        spec.stop.grace = .seconds(1)
+        spec.placement.spread = self.random.pick([.none, .host])
+        var behavior = SimulatedJobBehavior(
+            on: self.hosts.indices.filter { _ in self.random.chance(0.3) })
+        self.drawPlan(&spec, &behavior)
+        spec.environment = behavior.environment
+        self.request(.change(key, .declare(spec)), on: self.random.below(self.hosts.count))
+    }
+
+    /// Requires that no move is left, and that each service on a drained host says why it is there (I41).
+    mutating func requireEndedMoves() {
+        guard self.settings.hasPools else { return }
+        for key in self.keys where self.canConverge(key) {
+            guard let record = self.chosen(key), let host = record.holder?.session.host else {
+                continue
+            }
+            if let move = record.move, move.isInProgress || move.isUnsettled {
+                self.checker.fail(.movesEnd, "the move of \(key) is still \(move.phase)")
+            }
+            guard let drained = self.chosenHost(host), drained.drain != nil else { continue }
+            let hasAlternative = self.hosts.contains {
+                !self.isWitness($0) && self.chosenHost($0.name)?.drain == nil
+            }
+            if let move = record.move, move.origin == host, move.drain == drained.drainCount,
+                move.reason != nil,
+                move.isFailure || move.phase == .blocked && !hasAlternative
+            {
+                continue
+            }
+            self.checker.fail(
+                .movesEnd,
+                "\(key) stays on \(host) without a reason: \(String(describing: record.move))")
+        }
+        for host in self.hosts.indices {
+            let id = self.request(.rebalance(isDryRun: true), on: host)
+            self.run(for: .milliseconds(100))
+            if case .membership(.refused(.rebalancing))? = id.flatMap({ self.responses[$0] }) {
+                self.checker.fail(.movesEnd, "the balance on \(self.names[host]) does not end")
+            }
+        }
+    }
+}
