@@ -57,6 +57,25 @@ struct RunStateMachineTests {
 
     private static let probe = RunTask.healthProbe(.tcp(port: 1))
 
+    @Test(
+        "Without a ready probe, the health probe must pass once, and a slow starter keeps its time")
+    func healthProbeDecidesReadiness() {
+        var run = Run {
+            $0.job.health = HealthCheck(probe: .tcp(port: 1))
+            $0.job.health?.retries = 20
+        }
+        run.wait(.seconds(280))
+        #expect(run.failure == nil && run.statuses.last?.isReady == false)
+        var broken = run
+        broken.wait(.seconds(21))
+        #expect(broken.failure?.cause == .notReady)
+        for _ in 0..<2 {
+            run.send(.taskFinished(Self.probe, nil))
+            run.wait(.seconds(1))
+        }
+        #expect(run.statuses.last?.isReady == true)
+    }
+
     @Test("Hooks run in order, and a job that needs no keeper replaces the runner")
     func hooks() {
         let hooks = [RunPlan.PreStartHook(command: ["a"]), .init(command: ["b"])]

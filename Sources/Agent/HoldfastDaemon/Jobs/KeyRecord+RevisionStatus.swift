@@ -41,6 +41,11 @@ extension KeyRecord {
         }
         // A definition that crashes after 20 s must not count as good 10 s into its next run.
         let afterCrashes = min(longestCrash * 2, Self.conclusiveUptime)
-        return readyTime >= max(ServiceCondition.minimumHealthyTime, afterCrashes)
+        // A check that readiness does not include must have had the time to fail.
+        let probing = spec.awaitedHealthCheck == nil ? spec.plan.health?.probeVerdictTime : nil
+        return readyTime
+            >= max(
+                ServiceCondition.minimumHealthyTime, afterCrashes, probing ?? .zero,
+                spec.plan.health?.watchdog ?? .zero)
     }
 }

@@ -81,6 +81,13 @@ struct RevisionStatusTests {
         #expect(try Self.status([(1, 600), (1, 0)]) == .good)
     }
 
+    @Test("A health check must have had the time to fail")
+    func healthCheck() throws {
+        let watch: (inout JobSpec) -> Void = { $0.plan.health = .init(watchdog: .seconds(30)) }
+        #expect(try Self.status(uptime: 29, watch) == .untested)
+        #expect(try Self.status(uptime: 30, watch) == .good)
+    }
+
     @Test("The time before a run is ready does not count")
     func slowStart() throws {
         var job = Job()
