@@ -240,7 +240,8 @@ extension DashboardPage {
         }
         let isPaused = timer?.state == .paused
         let run = self.button("run-now", "Run now", for: job.key, question: "Run \(job.key) now?")
-        return (job.host == nil ? run : [])
+        // A manual run would bypass the dependency for which a tick waits.
+        return (job.host == nil && job.waitingFor == nil ? run : [])
             + self.button(
                 isPaused ? "resume" : "pause", isPaused ? "Resume" : "Pause", for: job.key)
             + stop

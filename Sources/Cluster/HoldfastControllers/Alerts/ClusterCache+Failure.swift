@@ -20,6 +20,25 @@ extension ClusterCache {
         return self.derivedAlert(of: key, record, candidates, at: now) ?? alert
     }
 
+    /// Returns whether a tick waits for that of another job, and that is not a failure of its own.
+    ///
+    /// A missed tick is one, unless an earlier job of the chain shows the cause.
+    private func isWaitingInChain(_ key: Key, _ record: KeyRecord, at time: WallTime) -> Bool {
+        let hasMissedTick = record.schedule?.outcomes.last?.kind == .missed(.dependency)
+        var (key, record) = (key, record)
+        for _ in 0..<32 {
+            guard let unmet = self.unmetDependency(of: key, record, at: time),
+                unmet.reason == .tickFailed || unmet.reason == .tickInProgress,
+                let dependency = self.keys[unmet.key]?.record
+            else { return false }
+            if !hasMissedTick || dependency.alert(at: time).map({ $0.kind != .waiting }) == true {
+                return true
+            }
+            (key, record) = (unmet.key, dependency)
+        }
+        return false
+    }
+
     /// Returns why a job or queue counts as failed, or `nil` if it does not.
     ///
     /// This is the current alert, unless it is one that resolves by itself: a service that is back
@@ -42,6 +61,7 @@ extension ClusterCache {
             if record.holder?.isReady == true { return nil }
             fallthrough
         case .waiting:
+            if self.isWaitingInChain(key, record, at: self.clusterTime(at: now)) { return nil }
             if let obstacle = self.derivedAlert(of: key, record, candidates, at: now) {
                 // A tick gets as much time as a service to wait for a dependency in progress.
                 let mayWait =

@@ -148,7 +148,7 @@ extension KeyRecord {
         else { return .tickInProgress }
         let latest = calendar.latestTick(through: tick)
         // mutant c17TickWaitsForLatest: true
-        let hasSucceeded = state.hasSucceeded(since: latest)
+        let hasSucceeded = state.hasSucceeded(since: latest, for: tick)
         if hasSucceeded, self.hasEverSucceeded { return nil }
         guard self.job?.isWanted == true else { return .stopped }
         let isUndecided = latest.map { $0 > state.decidedThrough } ?? false
@@ -164,7 +164,11 @@ extension KeyRecord {
     ) -> UnmetDependency.Reason? {
         if let tick, self.isScheduled { return self.reasonToDelay(tick, calendar) }
         guard let job = self.job else { return .missing }
-        if !job.spec.isService, self.hasEverSucceeded { return nil }
+        // The old ticks of a job whose schedule was removed release no tick.
+        let wasChained = tick != nil && self.schedule != nil
+        if !job.spec.isService, wasChained ? self.hasSucceeded : self.hasEverSucceeded {
+            return nil
+        }
         // A service satisfies its dependents without running only if it has finished its work.
         if self.hasSucceeded, self.idleReason == .finished, self.lastOutcome?.status == .succeeded {
             return nil
@@ -188,12 +192,21 @@ extension ScheduleState {
     /// Returns whether the last run that ended has succeeded, and stands for `tick` or a later one.
     ///
     /// A run also stands for the ticks that were skipped before it ended, and for the past ticks of a
-    /// schedule that was defined after it.
-    fileprivate func hasSucceeded(since tick: WallTime?) -> Bool {
+    /// schedule that was defined after it. It never stands for a later tick of an earlier schedule, up to
+    /// the dependent's tick.
+    fileprivate func hasSucceeded(since tick: WallTime?, for dependent: WallTime) -> Bool {
         let index = self.outcomes.lastIndex { if case .ended = $0.kind { true } else { false } }
         guard let index, case .ended(let run) = self.outcomes[index].kind, run.status == .succeeded
         else { return false }
-        guard let tick, max(self.outcomes[index].last, run.startedAt) < tick else { return true }
+        let covered = max(self.outcomes[index].last, run.startedAt)
+        guard self.droppedAt ?? covered <= covered,
+            !self.pendingTicks.contains(where: { covered < $0 && $0 <= dependent }),
+            !self.outcomes[(index + 1)...].contains(where: {
+                $0.kind != .redefined && covered < $0.last && $0.first <= dependent
+                    && covered < dependent
+            })
+        else { return false }
+        guard let tick, covered < tick else { return true }
         return tick <= self.decidedThrough && !self.pendingTicks.contains(tick)
             && self.outcomes[(index + 1)...].allSatisfy { $0.kind == .redefined }
     }

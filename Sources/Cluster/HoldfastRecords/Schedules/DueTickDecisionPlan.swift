@@ -34,8 +34,14 @@ package struct DueTickDecisionPlan: Hashable, Sendable {
     ///
     /// There is more than one only if the job catches up on all missed ticks.
     package var due: [WallTime]
+    /// The first tick that the plan leaves undecided, if there is one.
+    package var next: WallTime?
 
-    package init(generation: UInt64, after: WallTime, missed: [MissedRange], due: [WallTime]) {
+    package init(
+        generation: UInt64, after: WallTime, missed: [MissedRange], due: [WallTime],
+        next: WallTime? = nil
+    ) {
+        self.next = next
         self.generation = generation
         self.after = after
         self.missed = missed
@@ -47,7 +53,7 @@ package struct DueTickDecisionPlan: Hashable, Sendable {
     /// Returns the plan for a job that cannot start, which leaves the due ticks undecided (C9, C17).
     package func waiting(for reason: TickOutcome.MissReason) -> DueTickDecisionPlan {
         var plan = self
-        plan.due = []
+        (plan.due, plan.next) = ([], self.due.first ?? self.next)
         for index in plan.missed.indices where plan.missed[index].reason == .noHost {
             plan.missed[index].reason = reason
         }

@@ -110,6 +110,7 @@ package enum ScheduleChange: Hashable, Sendable {
         (state.decidedThrough, state.since, state.unknownThrough, state.pause) = (
             now, now, nil, nil
         )
+        (state.nextTick, state.droppedAt) = (nil, state.droppedAt.map { min($0, now) })
         if let limit = record.job?.spec.schedule?.historyLimit { state.trimHistory(to: limit) }
         var next = record
         (next.schedule, next.lastRequest) = (state, request)
@@ -131,6 +132,9 @@ package enum ScheduleChange: Hashable, Sendable {
         let previous = next.job?.spec.schedule
         let isSame = previous.map { $0.hasSameTicks(as: schedule) } ?? false
         var state = next.schedule ?? ScheduleState(since: now)
+        if !isSame, next.schedule != nil, state.nextTick.take() ?? now <= now {
+            state.droppedAt = now
+        }
         if previous == nil {
             // C7: a deleted job's last decided tick is reset, provided that none of its ticks is
             // still in progress.

@@ -17,6 +17,8 @@ extension ByteWriter {
         self.write(state.trimmedThrough) { $0.write($1) }
         self.write(state.unknownThrough) { $0.write($1) }
         self.write(state.resumedAt) { $0.write($1) }
+        self.write(state.nextTick) { $0.write($1) }
+        self.write(state.droppedAt) { $0.write($1) }
     }
 
     private mutating func write(_ run: UnfinishedTick) {
@@ -82,6 +84,7 @@ extension ByteWriter {
             $0.write($1.reason.rawValue)
         }
         self.write(list: plan.due) { $0.write($1) }
+        self.write(plan.next) { $0.write($1) }
     }
 }
 
@@ -105,6 +108,8 @@ extension ByteReader {
         state.trimmedThrough = try self.optional { (r) throws(WireFormatError) in try r.wallTime() }
         state.unknownThrough = try self.optional { (r) throws(WireFormatError) in try r.wallTime() }
         state.resumedAt = try self.optional { (r) throws(WireFormatError) in try r.wallTime() }
+        state.nextTick = try self.optional { (r) throws(WireFormatError) in try r.wallTime() }
+        state.droppedAt = try self.optional { (r) throws(WireFormatError) in try r.wallTime() }
         return state
     }
 
@@ -162,7 +167,7 @@ extension ByteReader {
             },
             due: try self.list(limit: Limits.queuedTickCount) { (r) throws(WireFormatError) in
                 try r.wallTime()
-            })
+            }, next: try self.optional { (r) throws(WireFormatError) in try r.wallTime() })
     }
 }
 

@@ -26,6 +26,7 @@ extension ScheduleState {
             previous = tick
         }
         self.decidedThrough = max(self.decidedThrough, plan.through)
+        self.nextTick = plan.next
         self.trimHistory(to: schedule.historyLimit)
     }
 

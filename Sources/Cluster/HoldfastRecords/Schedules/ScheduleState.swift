@@ -33,6 +33,10 @@ package struct ScheduleState: Hashable, Sendable {
     ///
     /// Those ticks never run (R8).
     package var unknownThrough: WallTime?
+    /// The first undecided tick, or `nil` before the present rule has had one decided.
+    package var nextTick: WallTime?
+    /// The time of the latest edit that may have discarded a due tick, for which no earlier run stands (C17).
+    @Indirect package var droppedAt: WallTime?
 
     package init(since: WallTime) {
         self.since = since

@@ -119,7 +119,8 @@ package struct TickCalendar: Hashable, Sendable {
         let missed = self.missed(state, before: limit)
         guard !missed.isEmpty || !due.isEmpty else { return nil }
         return DueTickDecisionPlan(
-            generation: generation, after: state.decidedThrough, missed: missed, due: due)
+            generation: generation, after: state.decidedThrough, missed: missed, due: due,
+            next: self.next(after: end))
     }
 
     /// Returns the undecided ticks before `limit`, as ranges that each have one reason.

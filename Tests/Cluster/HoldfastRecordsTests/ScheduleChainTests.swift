@@ -1,0 +1,62 @@
+import HoldfastCalendar
+import HoldfastCore
+import HoldfastRecords
+import Testing
+
+@Suite("Chains of schedules")
+struct ScheduleChainTests {
+    enum SecondTick: CaseIterable { case notDue, undecided, missed, running }
+
+    private var record = KeyRecord()
+
+    private static func time(_ seconds: Int64) -> WallTime {
+        WallTime(milliseconds: seconds * 1000)
+    }
+
+    private func calendar() throws -> TickCalendar? {
+        try self.record.job?.spec.schedule.map { try TickCalendar($0, key: Key("k"), zone: .utc) }
+    }
+
+    private mutating func apply(_ change: KeyRecordChange) throws {
+        let result = change.apply(to: self.record, counter: self.record.token + 1) { _ in false }
+        guard case .write(let next) = result else { throw CancellationError() }
+        self.record = try KeyRecord(bytes: next.bytes)
+    }
+
+    private mutating func declare(every period: Int, at now: Int64) throws {
+        var spec = JobSpec(command: ["upload"])
+        spec.schedule = JobSchedule(.every(.seconds(period), anchor: Self.time(0)))
+        try self.apply(.schedule(.declare(spec, request: Fixture.nonce(1), at: Self.time(now))))
+    }
+
+    private mutating func decide(at now: Int64) throws {
+        let state = try #require(self.record.schedule)
+        let plan = try #require(
+            try self.calendar()?.plan(for: state, generation: 1, at: Self.time(now)))
+        try self.apply(
+            .schedule(
+                .decideTicks(
+                    plan, session: Fixture.session("a", 1), nonce: Fixture.nonce(2),
+                    at: Self.time(now))))
+    }
+
+    @Test(
+        "C17: An edit keeps a success only if no later tick was due",
+        arguments: SecondTick.allCases, [70, 100_000])
+    mutating func edit(second: SecondTick, period: Int) throws {
+        try self.declare(every: 1000, at: 1)
+        try self.decide(at: 1000)
+        let report = KeyRecordChange.ExitReport(
+            termination: .exited(code: 0), cause: .spontaneous, endedAt: Self.time(1001),
+            duration: .seconds(1))
+        try self.apply(.free(nonce: Fixture.nonce(2), report))
+        if second == .missed { try self.decide(at: 2400) }
+        if second == .running { try self.decide(at: 2000) }
+        let now: Int64 = second == .notDue ? 1500 : 2500
+        try self.declare(every: period, at: now)
+        let reason = self.record.reasonToWait(forTick: Self.time(now), try self.calendar()) { _ in
+            false
+        }
+        #expect((reason == nil) == (second == .notDue))
+    }
+}
