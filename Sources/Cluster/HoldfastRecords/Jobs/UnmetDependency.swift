@@ -64,7 +64,9 @@ extension JobSpec {
         guard self.schedule == nil else { return false }
         if self.restart.condition == .always || self.port != nil { return true }
         let plan = self.plan
-        return plan.ready != nil || plan.health != nil || plan.pidFile != nil
+        // A timeout alone only limits the hooks.
+        let hasCondition = plan.ready.map { $0 != ReadinessCheck(timeout: $0.timeout) } == true
+        return hasCondition || plan.health != nil || plan.pidFile != nil
     }
 
     /// Whether the job runs until it has succeeded once, as a migration does.

@@ -298,7 +298,12 @@ struct CrontabConverter {
                 guard !Self.launchers.contains(stem), !word.has("="), !word.hasPrefix("-"),
                     name.utf8.first?.isLetter == true
                 else { continue }
-                return name
+                guard ["manage", "django-admin", "django"].contains(name) else { return name }
+                let subcommand = words.drop { $0 != word }.dropFirst().first {
+                    $0.utf8.allSatisfy { $0.isLetter || $0.isDigit || $0 == UInt8(ascii: "_") }
+                        && $0.utf8.first?.isLetter == true
+                }
+                return subcommand ?? name
             }
         }
         return "cron"

@@ -444,11 +444,13 @@ final class SystemdServiceConverter {
     private func convertRunTimeouts(isScheduled: Bool) {
         let hasHooks = self.job.fields.keys.contains { $0.hasPrefix("pre_start.") }
         if self.isOneShot, hasHooks, let line = self.startLine {
-            self.job.note(
-                line, "'pre_start' must finish within 90s. For more, set 'ready.timeout'.")
+            self.job.set(
+                "ready.timeout", DurationFormat.format(Limits.jobDuration), line,
+                remark: "the maximum; the unit has no limit")
         }
         let limit = self.isOneShot ? "Service.TimeoutStartSec" : "Service.RuntimeMaxSec"
         self.with(limit) { directive throws(UnconvertibleValue) in
+            if self.isOneShot, hasHooks { try self.setTimeout("ready.timeout", directive) }
             try self.setTimeout("schedule.timeout", directive)
             guard !isScheduled, self.job.fields.removeValue(forKey: "schedule.timeout") != nil
             else { return }
