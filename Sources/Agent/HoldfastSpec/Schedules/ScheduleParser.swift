@@ -52,10 +52,15 @@ struct ScheduleParser {
 
     static func parse(_ node: YAMLNode, _ diagnostics: inout DiagnosticCollector) -> ParsedSchedule?
     {
+        if case .scalar = node.content, !node.isNull {
+            let key = YAMLNode(.scalar("cron", isString: true), at: node.position)
+            return Self.parse(
+                YAMLNode(.mapping([.init(key: key, value: node)]), at: node.position), &diagnostics)
+        }
         guard case .mapping = node.content else {
             diagnostics.report(
                 node.position,
-                "'schedule' must be a mapping such as {cron: \"30 2 * * *\"}, not "
+                "'schedule' must be a cron expression or a mapping such as {cron: \"30 2 * * *\"}, not "
                     + node.kind)
             return nil
         }
