@@ -104,7 +104,13 @@ struct APIServiceContext {
             $0 != key && self.node.cache.keys[$0]?.record.isInUse == true
         }
         var failure = APIFailure.unknownKey(key)
-        if let suggestion = SpellingSuggestion.nearest(to: key.text, among: neighbors.map(\.text)) {
+        if let first = neighbors.first(where: { $0.template == key }) {
+            failure.restrictedDocument = failure.document
+            failure.document.hint =
+                "'\(key)' is a template; name one of its instances, such as '\(first)', or list them with 'holdfast ps \(shell: key)'"
+        } else if let suggestion = SpellingSuggestion.nearest(
+            to: key.text, among: neighbors.map(\.text))
+        {
             failure.restrictedDocument = failure.document
             failure.document.hint = "did you mean '\(suggestion)'?"
         }

@@ -203,6 +203,7 @@ final class ClusterService {
             summary: StatusFormatter.summary(
                 status, jobs, problems: problems, isLocalOnly: isLocalOnly))
         document.problems = problems
+        if cache.isWitness(self.hostInfo.host) { document.summary += "; this host is a witness" }
         if status.quorum.isAvailable, isLocalOnly,
             needsAllJobs || status.configuration?.voter(self.hostInfo.host) != nil
         {
