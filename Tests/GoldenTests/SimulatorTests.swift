@@ -49,6 +49,7 @@ struct SimulatorTests {
         case .clocks: ([1, 2], [\.wallClockSteps, \.agentCrashes])
         case .servers: ([1], [\.lockGrants])
         case .drains: ([1, 3], [\.powerCuts, \.launches, \.taskRuns])
+        case .pools: ([1], [\.hooksAndProbes, \.launches])
         case .durations: ([1], [\.reconfigurations, \.isolations, \.agentCrashes])
         case .releases: ([1, 5], [\.unreadableAnswers, \.taskRuns])
         case .undying: ([23], [\.slowKills])
