@@ -184,6 +184,8 @@ struct KeyRecordChangeTests {
                 Fixture.held(token: 7) {
                     $0.holder?.phase = .running(processID: 45)
                     $0.holder?.statusText = "serving"
+                    let launch = $0.holder?.since.milliseconds ?? 0
+                    $0.holder?.startupMilliseconds = UInt32(Fixture.time(200).milliseconds - launch)
                 })),
         Row(
             title: "C16: a ready run stays ready",

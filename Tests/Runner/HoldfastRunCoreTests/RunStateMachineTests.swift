@@ -76,6 +76,22 @@ struct RunStateMachineTests {
         #expect(run.statuses.last?.isReady == true)
     }
 
+    @Test(
+        "An exit before the first pass of the health probe succeeds only if it ends the job",
+        arguments: [true, false])
+    func exitBeforeHealthProbe(mayFinish: Bool) {
+        var run = Run {
+            ($0.job.ready, $0.job.health) = (
+                .init(probe: .tcp(port: 2)), .init(probe: .tcp(port: 1))
+            )
+            $0.mayFinish = mayFinish
+        }
+        #expect(
+            run.send(.taskFinished(.readinessProbe(.tcp(port: 2)), nil)) == [.start(Self.probe)])
+        run.send(.processExited(10, .exited(code: 0), survivor: nil))
+        #expect(run.failure?.cause == (mayFinish ? nil : .notReady))
+    }
+
     @Test("Hooks run in order, and a job that needs no keeper replaces the runner")
     func hooks() {
         let hooks = [RunPlan.PreStartHook(command: ["a"]), .init(command: ["b"])]
@@ -190,6 +206,7 @@ struct RunStateMachineTests {
     @Test("Misses count from zero after a success and after a thaw")
     func health() {
         var run = Run { $0.job.health = HealthCheck(probe: .tcp(port: 1)) }
+        run.send(.taskFinished(Self.probe, nil))
         func miss(_ count: Int) {
             for _ in 0..<count {
                 run.wait(.seconds(10))
@@ -221,6 +238,7 @@ struct RunStateMachineTests {
             let start = run.now
             run.wait(.milliseconds(offset))
             run.send(.executed(processID: 10))
+            run.send(.taskFinished(Self.probe, nil))
             #expect(run.machine.nextWakeUp == start + .milliseconds(due))
             run.wait(.milliseconds(due - offset + 3))
             run.send(.taskFinished(Self.probe, nil))

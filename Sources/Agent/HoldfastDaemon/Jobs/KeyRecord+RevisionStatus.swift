@@ -41,11 +41,10 @@ extension KeyRecord {
         }
         // A definition that crashes after 20 s must not count as good 10 s into its next run.
         let afterCrashes = min(longestCrash * 2, Self.conclusiveUptime)
-        // A check that readiness does not include must have had the time to fail.
-        let probing = spec.awaitedHealthCheck == nil ? spec.plan.health?.probeVerdictTime : nil
+        // A watchdog must have had the time to fail.
         return readyTime
             >= max(
-                ServiceCondition.minimumHealthyTime, afterCrashes, probing ?? .zero,
+                ServiceCondition.minimumHealthyTime, afterCrashes,
                 spec.plan.health?.watchdog ?? .zero)
     }
 }

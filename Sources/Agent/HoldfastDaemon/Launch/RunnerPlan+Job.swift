@@ -41,6 +41,7 @@ extension RunnerPlan {
         self.proxyUserID = geteuid()
         self.hasProxyHeader = spec.port?.hasProxyHeader == true
         self.isService = spec.schedule == nil && spec.task == nil
+        self.mayFinish = spec.restart.condition != .always
         self.isDaemon = spec.isDaemon
         if case .command = spec.reload { self.hasReloadCommand = true }
         if case .signal(let number) = spec.reload { self.reloadSignal = UInt8(clamping: number) }

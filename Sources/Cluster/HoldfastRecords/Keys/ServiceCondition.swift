@@ -66,8 +66,9 @@ extension JobSpec {
     package var readinessLimit: Duration? {
         guard self.needsRunner else { return nil }
         let base = self.port?.connectTimeout ?? ReadinessCheck.defaultTimeout
-        return self.plan.ready?.timeout ?? base
-            + (self.awaitedHealthCheck?.probeVerdictTime ?? .zero)
+        let ready = self.plan.ready
+        let health = ready?.timeout == nil || ready?.probe != nil ? self.awaitedHealthCheck : nil
+        return (ready?.timeout ?? base) + (health?.probeVerdictTime ?? .zero)
     }
 
     /// How long a service may take to stop and to work on another host (C18).

@@ -24,8 +24,8 @@ package struct HealthCheck: Hashable, Sendable {
 }
 
 extension RunPlan {
-    /// The health check whose probe a service must pass once to be ready, because it has no `ready` probe.
+    /// The health check whose probe a service must pass once to be ready, unless `ready` has the same probe.
     package var initialHealthCheck: HealthCheck? {
-        self.ready?.probe == nil && self.health?.probe != nil ? self.health : nil
+        self.ready?.probe != self.health?.probe && self.health?.probe != nil ? self.health : nil
     }
 }

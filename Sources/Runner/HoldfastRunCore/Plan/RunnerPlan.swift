@@ -35,6 +35,8 @@ package struct RunnerPlan: Hashable, Sendable {
     package var proxyGroupIDs: [UInt32] = []
     /// Whether the job is neither scheduled nor a task, so that it must not exit before it is ready.
     package var isService = true
+    /// Whether a successful exit ends the job, and so counts even before the health probe has passed.
+    package var mayFinish = false
     /// Whether the processes that the command leaves behind are the job.
     package var isDaemon = false
     package var hasReloadCommand = false
@@ -117,6 +119,7 @@ extension RunnerPlan {
         writer.write(self.proxyUserID)
         writer.write(list: self.proxyGroupIDs) { $0.write($1) }
         writer.write(self.isService)
+        writer.write(self.mayFinish)
         writer.write(self.isDaemon)
         writer.write(self.hasReloadCommand)
         writer.write(self.reloadSignal)
@@ -154,6 +157,7 @@ extension RunnerPlan {
             self.proxyGroupIDs.append(try reader.integer())
         }
         self.isService = try reader.bool()
+        self.mayFinish = try reader.bool()
         self.isDaemon = try reader.bool()
         self.hasReloadCommand = try reader.bool()
         self.reloadSignal = try reader.byte()

@@ -102,7 +102,9 @@ extension RunStateMachine {
         let outcome = RunStepFailure.describe(status)
         if !self.isSuccess(status) {
             if isDaemon { self.fail(.daemonExited, RunStepFailure("the main process \(outcome)")) }
-        } else if self.phase == .starting, self.plan.isService, !self.readiness.awaitsHealth {
+        } else if self.phase == .starting, self.plan.isService,
+            !(self.readiness.awaitsHealth && self.plan.mayFinish)
+        {
             let obstacle = self.readiness.obstacle
             self.fail(
                 .notReady,

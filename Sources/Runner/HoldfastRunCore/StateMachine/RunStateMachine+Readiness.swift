@@ -13,6 +13,7 @@ struct ReadinessState {
     var hasPassedProbe = false
     /// Whether only the first pass of the health probe is missing.
     var awaitsHealth = false
+    var isHealthy = false
     var nextCheck: Duration?
     /// When a check first failed, from which the polling interval grows.
     var waitingSince: Duration?
@@ -70,10 +71,12 @@ extension RunStateMachine {
         } else if let probe = ready?.probe, !self.readiness.hasPassedProbe {
             self.startReadinessCheck(.readinessProbe(probe))
         } else if self.plan.isService, let health = self.plan.job.initialHealthCheck,
-            let probe = health.probe, !self.readiness.hasPassedProbe
+            let probe = health.probe, !self.readiness.isHealthy
         {
             // A slow starter has at least the time that its health check would give it.
-            if !exchange(&self.readiness.awaitsHealth, with: true), ready?.timeout == nil {
+            if !exchange(&self.readiness.awaitsHealth, with: true),
+                ready?.timeout == nil || ready?.probe != nil
+            {
                 let start = Duration.seconds(self.clock.components.seconds)
                 self.readiness.deadline = max(
                     self.readiness.deadline, start + health.probeVerdictTime)
@@ -96,6 +99,8 @@ extension RunStateMachine {
         if let failure { return self.retryReadiness(failure) }
         if task == .listenerCheck {
             self.readiness.isListening = true
+        } else if self.readiness.awaitsHealth {
+            self.readiness.isHealthy = true
         } else {
             self.readiness.hasPassedProbe = true
         }
