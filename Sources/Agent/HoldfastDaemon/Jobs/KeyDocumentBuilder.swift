@@ -152,7 +152,9 @@ struct KeyDocumentBuilder {
             result.reason = "it has not started in time, or no host can start it"
         case .started: result.state = .moving
         case .failed:
-            if !isCurrent, host != nil, host != record.lastOutcome?.session.host {
+            if !isCurrent,
+                [.pending, .works].contains(self.cache.condition(of: key, record, at: self.now))
+            {
                 result.state = .moving
             }
         case .blocked:

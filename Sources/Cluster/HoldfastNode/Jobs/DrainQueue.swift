@@ -3,6 +3,11 @@ import HoldfastRecords
 
 /// The services that leave this drained host in turn: dependents first, and a few at a time (C18).
 struct DrainQueue: Sendable {
+    struct Failure: Hashable, Sendable {
+        let drain: UInt64?
+        let reason: String
+    }
+
     /// The maximum length of a chain of dependents that `next` follows.
     private static let maximumDepth = 64
 
@@ -13,6 +18,8 @@ struct DrainQueue: Sendable {
     /// The inverse of `dependencies`.
     private var dependents: [Key: SortedKeySet<Key>] = [:]
     private var largestCount = 0
+    /// The failed move that has ended a drain, after which the pending services stay.
+    @Indirect var failure: Failure?
 
     var isEmpty: Bool { self.dependencies.isEmpty }
 

@@ -168,6 +168,9 @@ extension Node {
     /// Returns a move as blocked or refused if no other host could run the service.
     private func rejection(of move: JobMove, _ record: KeyRecord) -> JobMove? {
         let others = self.alternatives(for: record)
+        if let failure = self.drainOrder.failure, failure.drain == move.drain, !others.isEmpty {
+            return move.advanced(to: .refused, because: failure.reason)
+        }
         if let target = move.target {
             return others.contains { $0.host == target }
                 ? nil : move.advanced(to: .refused, because: "\(target) is no longer available")
@@ -203,6 +206,12 @@ extension Node {
             return
         }
         for (key, handover) in self.drainOrder.inFlight.sorted(by: { $0.key < $1.key }) {
+            if let move = self.learner.keys[key]?.record.move, move.number == handover.move.number,
+                move.isFailure, move.hadWorked
+            {
+                self.drainOrder.failure = .init(
+                    drain: move.drain, reason: "\(key) moved first, and \(move.reason ?? "")")
+            }
             if let record = self.learner.keys[key]?.record, record.move?.phase == .waiting {
                 self.drainOrder.start(key, MoveWatch(handover.move, record, self.outbox))
             } else if self.isComplete(handover, of: key) {

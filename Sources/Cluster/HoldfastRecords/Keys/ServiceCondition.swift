@@ -51,8 +51,11 @@ extension KeyRecord {
             return .broken
         }
         // An earlier run says nothing about one that is being replaced.
-        if isMoving || self.holder?.isReady == true && !self.isServing { return .pending }
-        return last == .failed ? .broken : last == .succeeded ? .idle : .pending
+        if isMoving || self.isReturning || self.holder?.isReady == true && !self.isServing {
+            return .pending
+        }
+        return last == .failed || self.move?.phase == .failed
+            ? .broken : last == .succeeded ? .idle : .pending
     }
 }
 

@@ -34,6 +34,8 @@ package struct JobMove: Hashable, Sendable {
     package var wasBlocked = false
     /// Whether the move has stopped a ready run.
     package var wasReady = false
+    /// Whether that run had lasted for the minimum healthy time.
+    package var hadWorked = false
     /// Why the move has failed, is blocked or was refused.
     package var reason: String?
 
@@ -70,6 +72,15 @@ extension KeyRecord {
     package var isLeaving: Bool {
         self.move.map { $0.phase == .started && $0.token == self.token } == true
             && self.holder != nil
+    }
+
+    /// Whether the service is on its way to its origin, or to an untried host, after a failed move.
+    var isReturning: Bool {
+        guard let move = self.move, move.phase == .failed, move.wasReady,
+            let host = self.lastOutcome?.session.host, host != move.origin
+        else { return false }
+        return self.hostFailures[host]?.count == 1
+            || move.origin == self.destination ?? self.holder?.session.host
     }
 
     /// Records a new move, or the next phase of the present one.
@@ -114,11 +125,21 @@ extension KeyRecord {
         case .done, .blocked: return
         case .waiting where self.isMovable: return self.begin(move)
         case .waiting, .refused, .recovered: return self.move = move.advanced(to: .done)
-        case .started, .failed: guard last.token > move.token else { return }
+        case .started, .failed: break
         }
-        if last.status == .succeeded { self.move?.phase = .done }
-        guard last.status == .failed else { return }
+        guard last.token > move.token else {
+            self.move?.hadWorked =
+                move.wasReady && last.duration >= ServiceCondition.minimumHealthyTime
+            return
+        }
         let host = last.session.host
+        // Many start scripts exit with 0 if their program is not installed.
+        let hasQuit =
+            last.status == .succeeded && self.shouldRun && move.hadWorked && host != move.origin
+        guard last.status == .failed || hasQuit else {
+            if last.status == .succeeded { self.move?.phase = .done }
+            return
+        }
         if move.phase == .started {
             self.move = move.advanced(
                 to: .failed,
@@ -127,6 +148,7 @@ extension KeyRecord {
         guard host != move.origin, move.wasReady || move.drain != nil,
             !self.hostFailures.avoids(move.origin)
         else { return }
+        if move.phase == .started || self.hostFailures[host]?.count == 1 { self.delay = .zero }
         // A drain tries each other host once. Any other move is taken back.
         let triesOthers = move.target == nil && self.hostFailures.entries.last?.host == host
         if triesOthers { self.hostFailures.avoidLatest() }
@@ -155,6 +177,7 @@ extension ByteWriter {
         self.write(move.drain) { $0.write($1) }
         self.write(move.wasBlocked)
         self.write(move.wasReady)
+        self.write(move.hadWorked)
         self.write(move.reason) { $0.write($1) }
     }
 }
@@ -169,6 +192,7 @@ extension ByteReader {
         move.phase = try self.tag()
         move.drain = try self.optional { (r) throws(WireFormatError) in try r.counter() }
         (move.wasBlocked, move.wasReady) = (try self.bool(), try self.bool())
+        move.hadWorked = try self.bool()
         move.reason = try self.runMessage()
         return move
     }

@@ -10,7 +10,8 @@ struct DrainWatcher {
 
     private let hosts: Set<String>
     private let client: HoldfastClient
-    private var ignored: Set<String> = []
+    /// The services to leave out, or `nil` if the command itself has asked for the drain.
+    private var ignored: Set<String>?
 
     init(hosts: Set<String>, client: HoldfastClient) { (self.hosts, self.client) = (hosts, client) }
 
@@ -21,7 +22,7 @@ struct DrainWatcher {
 
     /// Returns once every moved service works and, if the command has a timeout, the hosts are empty.
     ///
-    /// - Throws: `CommandFailure` at the first failed move, or at the timeout.
+    /// - Throws: `CommandFailure` for the first failed move, once the others in progress have ended, or at the timeout.
     func wait() throws {
         let blocked = try TerminalWaitNotice.during("the services to move") { try self.poll() }
         for job in blocked.prefix(10) {
@@ -37,20 +38,37 @@ struct DrainWatcher {
 
     /// Polls until the wait is over, and returns the services that cannot move.
     private func poll() throws -> [KeyDocument] {
-        var (watched, activeAt) = (Set<String>(), ContinuousClock.now)
+        var (watched, activeAt) = ([String: String](), ContinuousClock.now)
+        var failed: KeyDocument?
         while true {
             let (start, hasTimedOut) = (ContinuousClock.now, CommandDeadline.remaining == .zero)
             let keys = try self.fetch()
             // A service is followed even if another operation moves it on.
             for key in keys
             where key.move.map({ self.hosts.contains($0.from) || self.isHosted(key) }) == true {
-                watched.insert(key.key)
+                watched[key.key] = key.move?.from
             }
-            let jobs = keys.filter { watched.contains($0.key) && !self.ignored.contains($0.key) }
-            if let failed = jobs.first(where: { $0.move?.state == .failed }) {
-                throw Self.failure(of: failed)
+            let jobs = keys.filter {
+                watched[$0.key] != nil && self.ignored?.contains($0.key) != true
+            }.map { job in
+                var job = job
+                job.move = job.move ?? watched[job.key].flatMap { self.restart(of: job, from: $0) }
+                return job
             }
+            failed = failed ?? jobs.first { $0.move?.state == .failed }
             let moving = jobs.first { $0.move?.isInProgress == true }
+            if let failed, moving == nil || hasTimedOut { throw Self.failure(of: failed) }
+            if self.ignored == nil,
+                let job = jobs.first(where: {
+                    $0.move == nil && $0.phase == .running && self.isHosted($0)
+                })
+            {
+                throw CommandFailure(
+                    summary: "'\(job.key)' still runs on \(self.names)",
+                    why: "the drain has ended, or the job can no longer move",
+                    next: "check 'holdfast hosts', and run the command again",
+                    exitStatus: .temporary)
+            }
             let blocked = jobs.filter { $0.move?.state == .blocked && self.isHosted($0) }
             // A dependency that another drain is moving blocks a service only for a moment.
             let inProgress = Set(keys.filter { $0.move?.isInProgress == true }.map(\.key))
@@ -75,6 +93,17 @@ struct DrainWatcher {
                 CommandDeadline.remaining ?? .seconds(60), .seconds(60))
             usleep(useconds_t(pause.wholeNanoseconds / 1000))
         }
+    }
+
+    /// Returns the progress of a service that has left its host without a move, as after a crash.
+    private func restart(of job: KeyDocument, from host: String) -> KeyDocument.Move? {
+        guard job.desiredState == .running, job.works != true, job.last?.hasSucceeded != true,
+            job.timeZone == nil
+        else { return nil }
+        // One failure may have been the fault of the old host.
+        let mayWork =
+            job.failure == nil || job.host != nil || job.phase == .backoff && job.restarts <= 1
+        return .init(state: mayWork ? .moving : .failed, from: host, reason: job.failure?.message)
     }
 
     private var names: String { self.hosts.sorted().joined(separator: ", ") }

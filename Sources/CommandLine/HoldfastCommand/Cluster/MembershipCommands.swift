@@ -343,7 +343,7 @@ struct DrainCommand: ParsableCommand {
               1   A service failed after its move, or could not be stopped safely.
               65  The host does not exist.
               69  There is no quorum, or the agent is unreachable.
-              75  Something was still running or moving when --timeout expired.
+              75  Something was still running or moving when --timeout expired, or the drain ended.
 
             EXAMPLES:
               # Drain this host before a reboot, and wait until it is empty.

@@ -55,7 +55,7 @@ struct MoveCommand: ParsableCommand {
             $0.host != nil && $0.timeZone == nil
         }
         try jobs.forEachUntilFailure {
-            try JobMove(key: $0, host: host, waitOptions: self.waitOptions).run(
+            try RequestedMove(key: $0, host: host, waitOptions: self.waitOptions).run(
                 client, isNamed: !jobs.isSingle)
         }
     }
@@ -72,7 +72,7 @@ struct MoveCommand: ParsableCommand {
 }
 
 /// The move of one job.
-private struct JobMove {
+private struct RequestedMove {
     /// The longest time for which a run that is stopping or starting extends the default wait.
     private static let extensionLimit = Duration.seconds(3600)
     /// The longest time for which the extended wait continues while no host holds the key.

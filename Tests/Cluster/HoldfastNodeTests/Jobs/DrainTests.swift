@@ -270,7 +270,7 @@ struct DrainTests {
         var cluster = try TestCluster.serving()
         let (a, job) = (name("a"), key("job"))
         let spec = Self.service {
-            $0.placement.prefer = Self.pinned(a).require
+            ($0.placement.prefer, $0.restart.delay) = (Self.pinned(a).require, .seconds(30))
             ($0.restart.moveAfter, $0.restart.limit) = (
                 moveAfter, .init(count: 1, within: .seconds(60))
             )
@@ -507,7 +507,7 @@ struct DrainTests {
         }
         #expect(
             Self.events(.balanced, cluster).map(\.text) == [
-                "\(first.key) did not move: it failed on \(first.to): exited 1. "
+                "\(first.key) did not move: it failed on \(first.to): exited with status 1. "
                     + "Balancing stopped (moves canceled: 7)", "0 services moved",
             ])
         #expect(keys.allSatisfy { cluster.runners(of: $0) == [a] })

@@ -194,11 +194,34 @@ struct SupervisionTests {
         }
         _ = cluster.perform(.drain(host, HostRecord.Drain(until: nil)), at: self.a)
         for index in keys.indices.reversed() {
-            cluster.run(for: .seconds(3))
+            cluster.run(for: .seconds(3) + ServiceCondition.minimumHealthyTime)
             #expect(keys.filter { cluster.runners(of: $0) == [host] } == Array(keys[..<index]))
             try #require(cluster.runners(of: keys[index]).count == 1)
             cluster.report(keys[index])
         }
+    }
+
+    @Test(
+        "C18: The first service that does not stay up on its new host ends the drain",
+        arguments: [true, false])
+    func firstFailureEndsDrain(exitsWithZero: Bool) throws {
+        var cluster = try TestCluster.serving()
+        let keys = [key("1"), key("2")]
+        for key in keys {
+            cluster.declare(key, preferring: self.c, waitsForReadiness: true)
+            cluster.report(key)
+        }
+        cluster.run(for: .seconds(6))
+        _ = cluster.perform(.drain(self.c, HostRecord.Drain(until: nil)), at: self.a)
+        cluster.run(for: .seconds(2))
+        cluster.report(keys[0])
+        cluster.exit(
+            keys[0], on: try #require(cluster.runners(of: keys[0]).first),
+            code: exitsWithZero ? 0 : 1)
+        cluster.run(for: .seconds(10))
+        #expect(cluster.runners(of: keys[1]) == [self.c])
+        #expect(
+            keys.map { cluster.cachedRecord($0, on: self.a)?.move?.phase } == [.failed, .refused])
     }
 
     @Test("C17: A drain keeps a service whose dependency is stopped, and says so")
