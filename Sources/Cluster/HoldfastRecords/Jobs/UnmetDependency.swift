@@ -184,6 +184,12 @@ extension KeyRecord {
         guard let holder = self.holder, holder.generation == job.generation,
             !isClosed(holder.session)
         else { return .notReady }
+        // Without a check, the former scheduled job is ready as soon as the edit has started it.
+        if let tick, wasChained, job.spec.plan.ready == nil, job.spec.port == nil,
+            holder.since >= tick
+        {
+            return .notReady
+        }
         // mutant c16StoppingIsNotReady: false
         let isStopping = holder.isStopping
         return holder.isReady && !isStopping ? nil : .notReady

@@ -110,7 +110,7 @@ package enum ScheduleChange: Hashable, Sendable {
         (state.decidedThrough, state.since, state.unknownThrough, state.pause) = (
             now, now, nil, nil
         )
-        (state.nextTick, state.droppedAt) = (nil, state.droppedAt.map { min($0, now) })
+        (state.nextTick, state.droppedAt) = (now, state.droppedAt.map { min($0, now) })
         if let limit = record.job?.spec.schedule?.historyLimit { state.trimHistory(to: limit) }
         var next = record
         (next.schedule, next.lastRequest) = (state, request)
@@ -132,7 +132,7 @@ package enum ScheduleChange: Hashable, Sendable {
         let previous = next.job?.spec.schedule
         let isSame = previous.map { $0.hasSameTicks(as: schedule) } ?? false
         var state = next.schedule ?? ScheduleState(since: now)
-        if !isSame, next.schedule != nil, state.nextTick.take() ?? now <= now {
+        if !isSame, next.schedule != nil, exchange(&state.nextTick, with: now) <= now {
             state.droppedAt = now
         }
         if previous == nil {

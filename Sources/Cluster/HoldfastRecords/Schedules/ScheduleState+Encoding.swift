@@ -17,7 +17,7 @@ extension ByteWriter {
         self.write(state.trimmedThrough) { $0.write($1) }
         self.write(state.unknownThrough) { $0.write($1) }
         self.write(state.resumedAt) { $0.write($1) }
-        self.write(state.nextTick) { $0.write($1) }
+        self.write(state.nextTick)
         self.write(state.droppedAt) { $0.write($1) }
     }
 
@@ -108,7 +108,7 @@ extension ByteReader {
         state.trimmedThrough = try self.optional { (r) throws(WireFormatError) in try r.wallTime() }
         state.unknownThrough = try self.optional { (r) throws(WireFormatError) in try r.wallTime() }
         state.resumedAt = try self.optional { (r) throws(WireFormatError) in try r.wallTime() }
-        state.nextTick = try self.optional { (r) throws(WireFormatError) in try r.wallTime() }
+        state.nextTick = try self.wallTime()
         state.droppedAt = try self.optional { (r) throws(WireFormatError) in try r.wallTime() }
         return state
     }

@@ -26,7 +26,7 @@ extension ScheduleState {
             previous = tick
         }
         self.decidedThrough = max(self.decidedThrough, plan.through)
-        self.nextTick = plan.next
+        self.nextTick = plan.next ?? plan.through
         self.trimHistory(to: schedule.historyLimit)
     }
 

@@ -28,19 +28,19 @@ package struct ScheduleState: Hashable, Sendable {
     package var outcomes: [TickOutcome] = []
     /// The latest tick whose outcome was trimmed from the history, or `nil` if the history is
     /// complete.
-    package var trimmedThrough: WallTime?
+    @Indirect package var trimmedThrough: WallTime?
     /// The time through which undecided ticks may have run on hosts that were lost.
     ///
     /// Those ticks never run (R8).
-    package var unknownThrough: WallTime?
-    /// The first undecided tick, or `nil` before the present rule has had one decided.
-    package var nextTick: WallTime?
+    @Indirect package var unknownThrough: WallTime?
+    /// The first undecided tick, or an earlier time before the present rule has had one decided.
+    package var nextTick: WallTime
     /// The time of the latest edit that may have discarded a due tick, for which no earlier run stands (C17).
     @Indirect package var droppedAt: WallTime?
 
     package init(since: WallTime) {
         self.since = since
-        self.decidedThrough = since
+        (self.decidedThrough, self.nextTick) = (since, since)
     }
 
     /// Returns the pause that is in effect at `now`, if any.
