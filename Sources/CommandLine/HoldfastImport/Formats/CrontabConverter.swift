@@ -300,7 +300,7 @@ struct CrontabConverter {
                 else { continue }
                 guard ["manage", "django-admin", "django"].contains(name) else { return name }
                 let subcommand = words.drop { $0 != word }.dropFirst().first {
-                    $0.utf8.allSatisfy { $0.isLetter || $0.isDigit || $0 == UInt8(ascii: "_") }
+                    $0.utf8.allSatisfy { $0.isLetter || $0.isDigit || "_-".utf8.contains($0) }
                         && $0.utf8.first?.isLetter == true
                 }
                 return subcommand ?? name
