@@ -146,7 +146,9 @@ struct ScheduleParserTests {
                 "{cron: @daily}",
                 "f:5:22: invalid YAML: a string that begins with '@' must be quoted"
             ),
-            ("\"@daily\"", "'schedule' must be a mapping"),
+            ("[\"@daily\"]", "'schedule' must be a cron expression or a mapping"),
+            ("5m", "did you mean 'schedule: {every: 5m}'?"),
+            ("0 0 31 4,6 *", "the schedule never fires"),
             ("{cron: \"0 0 31 4,6 *\"}", "f:5:22: the schedule never fires"),
             ("{calendar: \"2026-02-30\"}", "f:5:26: the schedule never fires: no time"),
             ("{cron: \"* * * *\"}", "day of the week), but found 4"),

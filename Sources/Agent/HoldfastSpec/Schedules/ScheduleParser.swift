@@ -52,7 +52,13 @@ struct ScheduleParser {
 
     static func parse(_ node: YAMLNode, _ diagnostics: inout DiagnosticCollector) -> ParsedSchedule?
     {
-        if case .scalar = node.content, !node.isNull {
+        if case .scalar(let text, _) = node.content, !node.isNull {
+            if (try? DurationFormat.parse(text)) != nil {
+                diagnostics.report(
+                    node.position, "a single value of 'schedule' must be a cron expression",
+                    didYouMean: "'schedule: {every: \(text)}'")
+                return nil
+            }
             let key = YAMLNode(.scalar("cron", isString: true), at: node.position)
             return Self.parse(
                 YAMLNode(.mapping([.init(key: key, value: node)]), at: node.position), &diagnostics)
