@@ -170,5 +170,30 @@ extension EndToEndTests {
                 try expectOrder("-app -db")
             }
         }
+
+        @Test("A drain onto a broken host keeps a pool up and fails, and succeeds after the repair")
+        func drainOntoBrokenHost() throws {
+            try Cluster.runFormed { cluster in
+                try cluster.expectCommand("touch ok.h1; holdfast drain h2 && holdfast drain h3")
+                try cluster.apply(
+                    """
+                      web@:
+                        command: [sleep, '1000']
+                        instances: 2
+                        pre_start: 'test -e \(cluster.scratch.path)/ok.$HOLDFAST_HOST'
+                    """)
+                _ = try cluster.waitUntilRunning("web@1")
+                let kept = try cluster.waitUntilRunning("web@2")
+                try cluster.expectCommand(
+                    "holdfast whereis web@", status: 4, prints: "such as 'web@1'")
+                try cluster.expectCommand("holdfast drain h1", prints: "'web@1' stays on h1")
+                try cluster.expectCommand(
+                    "holdfast undrain h2", status: 1, prints: "failed on h2", "pre_start")
+                #expect(try cluster.waitUntilRunning("web@1").host == "h1")
+                #expect(try cluster.waitUntilRunning("web@2").token == kept.token)
+                try cluster.expectCommand(
+                    "touch ok.h2; holdfast drain h1 --timeout 1m", prints: "h1 is empty")
+            }
+        }
     }
 }

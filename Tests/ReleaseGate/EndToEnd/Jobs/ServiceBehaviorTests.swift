@@ -105,7 +105,7 @@ extension EndToEndTests {
                     "echo 'echo $$ >> pids; exec sleep 1000' > client; "
                         + Self.apply(
                             "a: {command: [sleep, '1000'], health: {interval: 100ms, timeout: 500ms, "
-                                + "retries: 100, command: 'setsid -f sh client; timeout 99 sh client | cat'}}"
+                                + "retries: 100, command: 'mkdir passed && exit; setsid -f sh client; timeout 99 sh client | cat'}}"
                         ))
                 try cluster.retryUntilSuccess("test $(wc -l < pids) -ge 8")
                 try cluster.expectCommand("! ps -p $(head -n 6 pids | paste -sd ,)")

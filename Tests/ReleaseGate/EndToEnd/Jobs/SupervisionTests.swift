@@ -110,7 +110,7 @@ extension EndToEndTests {
                         """
                         slow: {shell: sleep 1000, ready: {notify: true, timeout: 1s}, restart: never},
                          sick: {shell: sleep 1000, restart: never, on_failure: 'cat > mail',
-                          health: {command: 'echo no database; false', interval: 200ms, retries: 2}},
+                          health: {command: 'mkdir passed 2>&- || ! echo no database', interval: 200ms, retries: 2}},
                          forks: {shell: 'setsid sleep 1000 &', restart: never},
                          stubborn: {shell: 'trap : TERM; \(Self.loop)', stop: {grace: 200ms}},
                          tick: {shell: id, pre_start: 'false', schedule: {every: 1s}}
@@ -180,7 +180,7 @@ extension EndToEndTests {
                             + "reload: 'echo \\$PASSWORD >> got'}, "
                             + "sick: {shell: sleep 1000, env_file: $PWD/env, restart: never, "
                             + "on_failure: 'echo \\$PASSWORD > alerted', "
-                            + "health: {command: 'echo bad \\$PASSWORD; false', interval: 200ms}}",
+                            + "health: {command: 'mkdir passed 2>&- || ! echo bad \\$PASSWORD', interval: 200ms}}",
                         "--no-wait"))
                 try cluster.retryUntilSuccess("test -s got && test -s alerted")
                 try cluster.expectCommand("holdfast reload web")
