@@ -18,7 +18,7 @@ struct OpenAPITests {
             RecoveryPreviewDocument.Source.Kind.self, RunDocument.Cause.self,
             RunDocument.Reason.self, ScheduleTickDocument.Outcome.self,
             ScheduledJobDocument.State.self, TaskDocument.State.self,
-            KeyDocument.WaitCause.self, RunDocument.LaunchFailure.self,
+            KeyDocument.WaitCause.self, RunDocument.LaunchFailure.self, KeyDocument.Move.State.self,
         ]
         for type in types {
             #expect(throws: Never.self, "\(String(reflecting: type))") {

@@ -131,6 +131,17 @@ struct SystemdImportTests {
         #expect(try ImportFixture(service: service).output(of: "a") == "$A\nname\n")
     }
 
+    @Test(
+        "The hooks of a one-shot service keep its time limit",
+        arguments: [("", "365d"), ("TimeoutStartSec=2h", "2h")])
+    func hookLimit(directive: String, limit: String) throws {
+        let fixture = try ImportFixture(
+            service: "Type=oneshot\nExecStartPre=/opt/b\nExecStart=/opt/a\n" + directive)
+        #expect(
+            fixture.text.contains("ready:") && fixture.text.contains("timeout: \(limit)"),
+            "\(fixture.text)")
+    }
+
     @Test("Drop-ins apply in the order of their names, whether given or beside the unit")
     func dropIns() throws {
         try ImportFixture(

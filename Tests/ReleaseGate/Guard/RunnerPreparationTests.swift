@@ -167,10 +167,12 @@ struct RunnerPreparationTests: GuardSuite {
                 ("setupFailed", { $1.executable = "sh" }),
                 ("preStartFailed", { plan, _ in plan.job.preStart = [.init(command: shell)] }),
                 (
-                    "unhealthy",
+                    "notReady",
                     { plan, _ in
                         plan.job.health = HealthCheck(probe: .command(shell))
-                        plan.job.health?.interval = .milliseconds(10)
+                        (plan.job.ready, plan.readyTimeout) = (
+                            .init(timeout: .seconds(2)), .seconds(2)
+                        )
                     }
                 ),
             ]
@@ -180,7 +182,9 @@ struct RunnerPreparationTests: GuardSuite {
                     spec.programRules.shells = ["/bin/sh"]
                     configure(&plan, &spec)
                 }
-                #expect(try bench.outcome(name).hasPrefix("\(cause): cannot execute a shell"))
+                let wait = cause == "notReady" ? "timed out after 2s: " : ""
+                #expect(
+                    try bench.outcome(name).hasPrefix("\(cause): \(wait)cannot execute a shell"))
                 #expect(try bench.agent.waitForExit(of: name).details.lastLine != nil)
             }
         }

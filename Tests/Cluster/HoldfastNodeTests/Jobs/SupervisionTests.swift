@@ -211,7 +211,7 @@ struct SupervisionTests {
             cluster.declare(key, preferring: self.c, waitsForReadiness: true)
             cluster.report(key)
         }
-        cluster.run(for: .seconds(6))
+        cluster.hosts[self.c]?.guardProcess?.runDuration = .seconds(6)
         _ = cluster.perform(.drain(self.c, HostRecord.Drain(until: nil)), at: self.a)
         cluster.run(for: .seconds(2))
         cluster.report(keys[0])

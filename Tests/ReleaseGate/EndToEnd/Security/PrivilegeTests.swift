@@ -237,7 +237,8 @@ extension EndToEndTests {
                 _ = try cluster.waitUntilRunning("hooks")
                 try Self.waitFor("kept /home/app", in: "holdfast logs hooks", cluster)
                 let program = "a program that another user can replace"
-                let health = "health: {command: [/home/app/id], interval: 100ms}"
+                let health =
+                    "health: {command: [/home/app/id], interval: 100ms}, ready: {timeout: 2s}"
                 for (index, (fields, refusal)) in [
                     ("\(sleep), user: app, pre_start: [{\(root): [/home/app/id]}]", program),
                     ("\(sleep), user: app, pre_start: [{\(root): [/opt/script]}]", program),
