@@ -193,7 +193,7 @@ struct DevCommandTests {
             environment: ["PATH=/usr/bin:/bin", "XDG_RUNTIME_DIR=\(fixture.root)"],
             directory: fixture.root)
         try dev.waitUntil("the agent") { fixture.read("cluster/h1/logs/holdfastd.log") != "" }
-        #expect(dev.outputSoFar.hasPrefix("1 host in "))
+        try dev.waitForOutput("1 host in ")
         dev.signal(SIGTERM)
         let result = dev.waitForExit()
         #expect(result.status == 0 && result.errorOutput == "", "\(result.errorOutput)")
