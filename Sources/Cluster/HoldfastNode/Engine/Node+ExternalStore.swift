@@ -241,7 +241,10 @@ extension Node {
             self.reconfiguration.staleRowScan == nil, !self.reconfiguration.isActivating
         else { return }
         // V9: a host may learn of its own removal only from the rows. Its head then says `leaving`.
-        guard self.isMember(self.localVoter) || !owned.replacesOther else {
+        let hasSuccessor = self.members.contains {
+            !$0.isLeaving && owned.head.standbys.contains($0.acceptor)
+        }
+        guard self.isMember(self.localVoter) || !owned.replacesOther || !hasSuccessor else {
             return self.handleRemoval(since: self.wall)
         }
         invariant(

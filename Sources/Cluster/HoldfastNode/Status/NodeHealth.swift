@@ -13,6 +13,8 @@ package struct NodeHealth: Sendable {
     package var openSession: SessionID?
     /// Whether peers reject this host because it was removed from the cluster.
     package var isRejectedByPeers = false
+    /// Whether this host was removed, but is the voter of an external store until another takes over (V9).
+    var awaitsSuccessor = false
     /// The key that each peer last reported to have on record for this host (M17).
     package var keysKnownToPeers: [HostName: Identifier128] = [:]
     /// The peers that reject this host's key (M17).
@@ -104,6 +106,8 @@ extension Node {
             health.amnesicHosts.insert(host)
         }
         health.isRejectedByPeers = self.isExcludedByRecovery(at: now.clocks)
+        health.awaitsSuccessor =
+            self.externalStore.ownership?.stage == .serving && !self.isMember(self.localVoter)
         if !health.isRejectedByPeers {
             health.foreignHosts = self.foreignVersions(at: now.clocks).keys.sorted()
         }
@@ -144,6 +148,8 @@ extension NodeHealth {
         return voters?.first { $0 == host || isUp($0) && !self.unresponsive.contains($0) } == host
     }
 
-    /// Whether peers have reported that this host was removed from the cluster.
-    package var isRemoved: Bool { self.isRejectedByPeers || self.status.removedAt != nil }
+    /// Whether peers have reported that this host was removed from the cluster, and it is no longer needed.
+    package var isRemoved: Bool {
+        (self.isRejectedByPeers || self.status.removedAt != nil) && !self.awaitsSuccessor
+    }
 }

@@ -739,6 +739,32 @@ struct ExternalStoreTests {
         #expect(cluster.value(of: "x", at: replica) == "1")
     }
 
+    @Test("A voter remains if the voter and its last standby are removed at once (V9)")
+    func simultaneousRemovals() throws {
+        var cluster = try self.cluster(standbys: 1)
+        cluster.set("x", to: "1", at: a)
+        cluster.cutFromStore = [b]
+        _ = cluster.perform(.remove(a), at: c)
+        cluster.run(for: .milliseconds(200))
+        // The standby takes over just after its own removal, of which it has not heard.
+        cluster.isolate(b)
+        let checksum = try self.head(cluster).checksum
+        _ = cluster.submit(.remove(b), at: c)
+        _ = cluster.run(
+            until: { (try? self.head($0))?.checksum != checksum }, within: .seconds(1))
+        cluster.cutFromStore = [a]
+        cluster.run(for: .seconds(3))
+        cluster.heal()
+        cluster.cutFromStore = []
+        cluster.run(for: .seconds(15))
+        #expect(try self.head(cluster).voter.host == b)
+        #expect(cluster.value(of: "x", at: c) == "1")
+        let isRemoved = [a, b].map {
+            cluster.hosts[$0]?.node?.health(at: cluster.currentTime).isRemoved
+        }
+        #expect(isRemoved == [true, false])
+    }
+
     @Test("A removed standby that has restarted does not serve (V9)")
     func removedStandby() throws {
         var cluster = try self.cluster(standbys: 1)
