@@ -320,7 +320,9 @@ package final class NodeDriver {
         vitals.keysKnownToPeers = self.network?.keysKnownToPeers ?? [:]
         vitals.hostsRefusingKey = self.peerEvents?.hostsRejectingKey.sorted() ?? []
         vitals.stuckKeys = self.stuckKeys
-        if self.peerEvents?.isRemoved == true { vitals.isRejectedByPeers = true }
+        if self.peerEvents?.isRemoved == true, !vitals.awaitsSuccessor {
+            vitals.isRejectedByPeers = true
+        }
         // A peer that rejects this host is alive, although the node never sees the rejection (R1).
         if case .recovery = detail, let alive = self.peerEvents?.rejectingHosts.first {
             vitals.refusal = .hostIsAlive(alive)

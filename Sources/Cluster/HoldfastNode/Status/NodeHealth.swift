@@ -14,7 +14,7 @@ package struct NodeHealth: Sendable {
     /// Whether peers reject this host because it was removed from the cluster.
     package var isRejectedByPeers = false
     /// Whether this host was removed, but is the voter of an external store until another takes over (V9).
-    var awaitsSuccessor = false
+    package var awaitsSuccessor = false
     /// The key that each peer last reported to have on record for this host (M17).
     package var keysKnownToPeers: [HostName: Identifier128] = [:]
     /// The peers that reject this host's key (M17).
@@ -108,6 +108,7 @@ extension Node {
         health.isRejectedByPeers = self.isExcludedByRecovery(at: now.clocks)
         health.awaitsSuccessor =
             self.externalStore.ownership?.stage == .serving && !self.isMember(self.localVoter)
+            && self.externalStore.outage(at: now.clocks) == nil
         if !health.isRejectedByPeers {
             health.foreignHosts = self.foreignVersions(at: now.clocks).keys.sorted()
         }
@@ -150,6 +151,6 @@ extension NodeHealth {
 
     /// Whether peers have reported that this host was removed from the cluster, and it is no longer needed.
     package var isRemoved: Bool {
-        (self.isRejectedByPeers || self.status.removedAt != nil) && !self.awaitsSuccessor
+        self.isRejectedByPeers || self.status.removedAt != nil && !self.awaitsSuccessor
     }
 }
