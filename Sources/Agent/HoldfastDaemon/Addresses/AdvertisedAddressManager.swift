@@ -157,12 +157,13 @@ final class AdvertisedAddressManager {
         guard !self.isSaving, self.book != self.savedBook else { return }
         self.isSaving = true
         let (book, directory) = (self.book, self.plan.dataDirectory)
-        self.node.dataLoop.submit { try HintFile.addresses.write(book.text, in: directory) }
-            .hop(to: self.node.loop).assumeIsolated().whenComplete { result in
-                self.isSaving = false
-                self.savedBook = (try? result.get()) == nil ? nil : book
-                if self.savedBook != nil { self.save() }
-            }
+        self.node.onDataLoop {
+            try HintFile.addresses.write(book.text, in: directory)
+        } completion: { result in
+            self.isSaving = false
+            self.savedBook = (try? result.get()) == nil ? nil : book
+            if self.savedBook != nil { self.save() }
+        }
     }
 
     // MARK: Warnings

@@ -129,6 +129,14 @@ package final class APILoopNodeClient {
         self.loop = loop
     }
 
+    /// Runs work that may block on the data directory, and then `completion` on the API loop (D6).
+    func onDataLoop<Value: Sendable>(
+        _ work: @escaping @Sendable () throws -> Value,
+        completion: @escaping (Result<Value, any Error>) -> Void
+    ) {
+        self.dataLoop.submit(work).hop(to: self.loop).assumeIsolated().whenComplete(completion)
+    }
+
     /// Sends a request to the node.
     ///
     /// `completion` is called once on the API loop, never before this method returns.

@@ -33,26 +33,33 @@ extension MembershipService {
         _ security: PeerTLSContext, _ keys: HostKeyStore,
         _ completion: @escaping ReplyHandler<MembershipDocument>
     ) {
-        let key: HostKey
-        do {
+        let fullChain = self.hosts(notConfirming: security.fingerprint).first.map(
+            self.keyChainFullError)
+        self.node.onDataLoop {
             // After a failed write, the file may be one key ahead of the connections.
             let stored = try keys.loadOrCreate()
-            if stored.predecessorCount == HostKey.predecessorLimit,
-                let host = self.hosts(notConfirming: security.fingerprint).first
-            {
-                return completion(.failure(self.keyChainFullError(waitingFor: host)))
+            if stored.predecessorCount == HostKey.predecessorLimit, let fullChain {
+                throw fullChain
             }
-            key = try stored.makeSuccessor()
+            let key = try stored.makeSuccessor()
             try keys.store(key)
-            try security.setKey(key)
-        } catch {
-            return completion(
-                .failure(
-                    APIFailure(
-                        status: 500, summary: "cannot store a new key", why: "\(error)",
-                        next: "check that the disk has free space, and run 'holdfast rekey' again",
-                        exit: .inputOutput)))
+            return key
+        } completion: { (result: Result<HostKey, any Error>) in
+            do {
+                let key = try result.get()
+                try security.setKey(key)
+                self.record(key, completion)
+            } catch {
+                let failure = APIFailure(
+                    status: 500, summary: "cannot store a new key", why: "\(error)",
+                    next: "check that the disk has free space, and run 'holdfast rekey' again",
+                    exit: .inputOutput)
+                completion(.failure(error as? APIFailure ?? failure))
+            }
         }
+    }
+
+    private func record(_ key: HostKey, _ completion: @escaping ReplyHandler<MembershipDocument>) {
         self.request(.rekey(key.fingerprint), Self.keyUnchangedSummary) { result in
             guard case .failure(let failure) = result else {
                 return self.awaitConfirmations(of: key.fingerprint, completion)

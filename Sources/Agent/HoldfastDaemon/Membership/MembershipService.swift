@@ -336,7 +336,11 @@ final class MembershipService {
         self.node.refresh {
             guard let configuration = self.cache.configuration else {
                 let text = "This host is not in a cluster, so nothing was changed"
-                return completion(.success(self.document(text + self.noteOnOldData(newest: nil))))
+                return self.node.onDataLoop { [restart = self.restart] in
+                    restart.noteOnOldData(newest: nil)
+                } completion: {
+                    completion(.success(self.document(text + ((try? $0.get()) ?? ""))))
+                }
             }
             let isRemoved = self.isRemoved
             // The cluster continues without a removed host, which has only its own data to discard.
@@ -506,31 +510,33 @@ final class MembershipService {
         warning: String? = nil,
         _ completion: @escaping ReplyHandler<MembershipDocument>
     ) {
-        let host = self.hostInfo.host
-        do {
-            let archive = try self.restart.restartWithEmptyDirectory(keepsFiles: keepsFiles)
-            var document = MembershipDocument(
-                cluster: "", hosts: [], voters: [], desiredVoterCount: 0,
-                summary: isDestroyed
-                    ? "Cluster \(cluster) was deleted" : "\(host) has left \(cluster)")
-            document.summary += self.noteOnOldData(newest: archive)
-            document.warning = warning
-            completion(.success(document))
-        } catch {
-            completion(
-                .failure(
-                    APIFailure(
-                        status: 500,
-                        summary: "\(host) has left \(cluster), but cannot empty its data directory",
-                        why: "\(error)",
-                        next: "check the disk and its free space, then run the same command again",
-                        exit: .inputOutput)))
+        let (host, restart) = (self.hostInfo.host, self.restart)
+        self.node.onDataLoop {
+            try restart.markToBeEmptied(keepsFiles: keepsFiles)
+        } completion: { result in
+            do {
+                let note = try result.get()
+                restart.restart()
+                var document = MembershipDocument(
+                    cluster: "", hosts: [], voters: [], desiredVoterCount: 0,
+                    summary: isDestroyed
+                        ? "Cluster \(cluster) was deleted" : "\(host) has left \(cluster)")
+                document.summary += note
+                document.warning = warning
+                completion(.success(document))
+            } catch {
+                completion(
+                    .failure(
+                        APIFailure(
+                            status: 500,
+                            summary:
+                                "\(host) has left \(cluster), but cannot empty its data directory",
+                            why: "\(error)",
+                            next:
+                                "check the disk and its free space, then run the same command again",
+                            exit: .inputOutput)))
+            }
         }
-    }
-
-    private func noteOnOldData(newest: String?) -> String {
-        self.restart.directory.map { DataDirectoryAdvice.noteOnOldData(in: $0, newest: newest) }
-            ?? ""
     }
 
     // MARK: Responses

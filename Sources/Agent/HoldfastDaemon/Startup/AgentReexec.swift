@@ -7,7 +7,8 @@ package struct AgentReexec: Sendable {
     ///
     /// It is `nil` only in tests, which never restart the agent.
     let directory: String?
-    private let restart: @Sendable () -> Void
+    /// Re-executes the process after the pending API response has been sent.
+    let restart: @Sendable () -> Void
 
     /// Creates a restart action for a data directory.
     ///
@@ -21,14 +22,17 @@ package struct AgentReexec: Sendable {
 
     var keys: HostKeyStore? { self.directory.map(HostKeyStore.init) }
 
-    /// Marks the data directory to be emptied, and restarts the agent.
+    /// Marks the data directory to be emptied by the next agent, which may block on the disk.
     ///
-    /// - Returns: With `keepsFiles`, the directory that will have the old files.
-    func restartWithEmptyDirectory(keepsFiles: Bool) throws -> String? {
+    /// - Returns: The sentences that name the directories with old files, if there are any.
+    func markToBeEmptied(keepsFiles: Bool) throws -> String {
         let archive = try self.directory.flatMap {
             try DecommissionMarker.mark($0, keepsFiles: keepsFiles)
         }
-        self.restart()
-        return archive
+        return self.noteOnOldData(newest: archive)
+    }
+
+    func noteOnOldData(newest: String?) -> String {
+        self.directory.map { DataDirectoryAdvice.noteOnOldData(in: $0, newest: newest) } ?? ""
     }
 }

@@ -116,6 +116,23 @@ extension EndToEndTests.NetworkTests {
             }
         }
 
+        @Test(
+            "A command that writes to a hung data directory does not block the agent (D6)",
+            .timeLimit(.minutes(3)), arguments: ["rekey", "leave --destroy test"])
+        func blockedCommand(command: String) throws {
+            var options = Network.options(canStall: true)
+            options.size = 1
+            try Cluster.runFormed(options) { cluster in
+                try cluster.hosts[0].disk?.stall()
+                try cluster.expectCommand("(holdfast \(command); echo ended) > said 2>&1 &")
+                MonotonicClock.sleep(3)
+                try cluster.retryUntilSuccess(
+                    "holdfast status | grep 'are stalled in'", within: 30)
+                cluster.hosts[0].disk?.resume()
+                try cluster.retryUntilSuccess("grep ended said")
+            }
+        }
+
         @Test("A witness whose disk hangs says so, and no job stops (D6)", .timeLimit(.minutes(3)))
         func witness() throws {
             try Cluster.run(Network.options(canStall: true)) { cluster in
