@@ -9,7 +9,8 @@ struct DashboardPageTests {
     private static let now = WallTime(milliseconds: 1_782_907_200_000)
 
     private static func page(
-        _ query: [String: String] = [:], keys: [JobSummary] = [], hasQuorum: Bool = true
+        _ query: [String: String] = [:], keys: [JobSummary] = [], hasQuorum: Bool = true,
+        mayWrite: Bool = false
     ) -> DashboardPage {
         let status = StatusDocument(
             cluster: "prod", clusterID: nil, host: "h1", version: "1.2",
@@ -18,7 +19,7 @@ struct DashboardPageTests {
             users: "any", jobs: .init(running: 0), summary: "")
         return DashboardPage(
             .init(status: status, hosts: HostList(hosts: []), keys: keys),
-            url: DashboardURL("jobs", query), mayWrite: false, now: Self.now)
+            url: DashboardURL("jobs", query), mayWrite: mayWrite, now: Self.now)
     }
 
     private static func summary(
@@ -78,6 +79,14 @@ struct DashboardPageTests {
         #expect(names("bill") == ["old-billing", "Billing"])
         #expect(names("CARDS  bill") == ["Billing"])
         #expect(names("cards mail") == [])
+    }
+
+    @Test("A tick that waits for a dependency cannot be run by hand", arguments: [false, true])
+    func runNow(isWaiting: Bool) throws {
+        var job = Self.document(try Key("prune"))
+        (job.timeZone, job.waitingFor) = ("UTC", isWaiting ? ["backup"] : nil)
+        let buttons = Self.page(["controls": "1"], mayWrite: true).buttons(for: job, timer: nil)
+        #expect("\(buttons)".contains("run-now") == !isWaiting && "\(buttons)".contains("pause"))
     }
 
     @Test("Bars have the positions, sizes and colors of their runs")

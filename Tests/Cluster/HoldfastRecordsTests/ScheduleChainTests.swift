@@ -59,4 +59,20 @@ struct ScheduleChainTests {
         }
         #expect((reason == nil) == (second == .notDue))
     }
+
+    @Test("C17: The removal of a schedule turns no old success into that of a later tick")
+    mutating func removedSchedule() throws {
+        try self.declare(every: 1000, at: 1)
+        for (tick, code) in [(1000, 0), (2000, 1)] as [(Int64, UInt8)] {
+            try self.decide(at: tick)
+            let report = KeyRecordChange.ExitReport(
+                termination: .exited(code: code), cause: .spontaneous, endedAt: Self.time(tick + 1),
+                duration: .seconds(1))
+            try self.apply(.free(nonce: Fixture.nonce(2), report))
+        }
+        var spec = JobSpec(command: ["upload"])
+        spec.restart.condition = .never
+        try self.apply(.declare(spec, request: Fixture.nonce(3)))
+        #expect(self.record.reasonToWait(forTick: Self.time(2000), nil) { _ in false } != nil)
+    }
 }

@@ -99,7 +99,8 @@ struct CrontabImportTests {
             "set -a; . /etc/env; python3.11 /opt/report.py", "sudo -u shop nice -n 5 /opt/report x",
             "flock -w 5 /run/a -c 'cd /x && php8.2 -f report.php'", "timeout 1h sh /opt/report.sh",
             "/opt/run-with-lockfile -n /srv/index.lock /opt/report", "A=1 cronic poetry run report",
-            #"/opt/report --date "$(date)" `hostname`"#,
+            #"/opt/report --date "$(date)" `hostname`"#, "django-admin report --all",
+            "cd /srv && venv/bin/python manage.py --settings=shop.prod report weekly",
         ])
     func names(command: String) throws {
         #expect(

@@ -195,5 +195,46 @@ extension EndToEndTests {
                     "touch ok.h2; holdfast drain h1 --timeout 1m", prints: "h1 is empty")
             }
         }
+
+        @Test(
+            "A drain that is taken back fails, and one whose host dies waits for every service",
+            arguments: [false, true])
+        func interruptedDrain(hostDies: Bool) throws {
+            try Cluster.runFormed { cluster in
+                try cluster.expectCommand("holdfast drain h1 && holdfast drain h2")
+                try cluster.apply("  web@: {command: [sleep, '1000'], instances: 3}")
+                for key in ["web@1", "web@2", "web@3"] { _ = try cluster.waitUntilRunning(key) }
+                try cluster.expectCommand(
+                    """
+                    holdfast undrain h1 && holdfast undrain h2
+                    (holdfast drain h3; echo "status $?") > said 2>&1 &
+                    """)
+                try cluster.retryUntilSuccess("holdfast whereis web@1 | grep '^h[12]'")
+                if hostDies {
+                    cluster.hosts[2].kill()
+                } else {
+                    try cluster.expectCommand("holdfast undrain h3")
+                }
+                try cluster.retryUntilSuccess("grep '^status' said")
+                try cluster.expectCommand(
+                    "cat said", prints: hostDies ? "status 0" : "still runs on h3")
+                let last = try cluster.whereis("web@3", at: cluster.hosts[0])
+                #expect(last.works == true && (last.host == "h3") == !hostDies)
+            }
+        }
+
+        @Test("C17: A tick that waits for a failed one is shown as waiting")
+        func waitingTick() throws {
+            try Cluster.runFormed(Cluster.Options(size: 1)) { cluster in
+                try cluster.apply(
+                    """
+                      backup: {shell: exit 1, schedule: {every: 5s}}
+                      prune: {shell: id, schedule: {every: 5s}, depends_on: backup}
+                    """)
+                try cluster.retryUntilSuccess(
+                    "holdfast ps prune > said; grep 'latest tick did not succeed' said")
+                #expect(!(try cluster.expectCommand("cat said")).contains(" failed "))
+            }
+        }
     }
 }

@@ -56,6 +56,8 @@ extension EndToEndTests {
                 try cluster.retryUntilSuccess(
                     "holdfast join --witness < invitation 2> said", at: h2)
                 try cluster.expectCommand("cat said", prints: "witness can run commands as root")
+                try cluster.retryUntilSuccess(
+                    "holdfast status | tr '\\n' ' ' | grep 'this host is a witness'", at: h2)
                 let run = "holdfast run --user root --directory / --require host=h1 --attach"
                 try cluster.expectCommand("\(run) first -- id", at: h2, prints: "uid=0")
                 try cluster.hosts[0].configure("allow", "{root: false}")
