@@ -199,7 +199,10 @@ extension MutationTest {
             Self.scenario(
                 .c6RankDelay, "five hosts compete for a free key", hosts: 5,
                 Self.competingClaims(_:)),
-            Self.scenario(.c9AtMostOnceJobStays, "the host of an at-most-once job is drained") {
+            Self.scenario(
+                .c9AtMostOnceJobStays, "the host of an at-most-once job is drained",
+                configure: { $0.hasTemplate = false }
+            ) {
                 Self.drain($0.holder, &$0)
                 let (key, holder) = ($0.key, $0.holder)
                 $0.require("the job stays on its host") { $0.holder(of: key) == holder }

@@ -88,7 +88,11 @@ extension MutationTest {
     ) -> MutationTest {
         Self.scenario(
             mutant, name, violates: [rule],
-            configure: { ($0.keyCount, $0.hasSupervision, $0.isCalm) = (3, true, true) }, script)
+            configure: {
+                ($0.keyCount, $0.hasSupervision, $0.isCalm) = (3, true, true)
+                // The turn of a pool would keep the order by itself.
+                $0.hasTemplate = mutant != .c18NextMoveWaits
+            }, script)
     }
 
     /// Shuts down the host of a database and its client, which both take 2 s to stop.

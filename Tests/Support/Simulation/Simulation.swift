@@ -98,14 +98,14 @@ package struct Simulation: Sendable {
         let names = (0..<settings.hostCount).map(Self.name(of:))
         self.names = names
         self.indicesByName = Self.indicesByName(of: names)
-        self.keys = (0..<settings.keyCount).map(Self.key(_:))
+        self.keys = (0..<settings.keyCount).map { Self.key($0, isInstance: settings.hasTemplate) }
         self.entries = (0..<settings.entryCount).map(Self.entry(_:))
         self.checker = InvariantChecker(names: self.names)
         self.checker.recovery.isEnabled =
             settings.plan.majorityLosses + settings.plan.laggingPromotions > 0
         self.checker.supervision.isEnabled = settings.hasSupervision
         self.checker.supervision.dependencyAgeLimit = settings.isCalm ? .seconds(1) : nil
-        if settings.hasPools {
+        if settings.hasPools, settings.hasTemplate {
             self.checker.supervision.pool = PoolCheckerState(isCalm: settings.isCalm)
         }
         self.cutUntil = Array(repeating: .zero, count: settings.hostCount * settings.hostCount)
@@ -130,8 +130,10 @@ package struct Simulation: Sendable {
         return name
     }
 
-    static func key(_ index: Int) -> Key {
-        guard let key = try? Key("job@\(index)") else { preconditionFailure("a key's name") }
+    static func key(_ index: Int, isInstance: Bool = true) -> Key {
+        guard let key = try? Key("job\(isInstance ? "@" : "-")\(index)") else {
+            preconditionFailure("a key's name")
+        }
         return key
     }
 

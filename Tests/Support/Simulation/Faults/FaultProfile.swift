@@ -104,6 +104,7 @@ package enum FaultProfile: String, CaseIterable, Sendable {
             )
             (settings.hasWitness, settings.faultPhase) = (seed % 8 == 1, .seconds(50))
             settings.plan.requests = seed % 7 < 3 ? 0.5 : 1.5
+            settings.hasTemplate = seed % 11 < 8
             return settings
         case .durations: return Self.durations(seed)
         case .releases: return Self.releases(seed)
