@@ -22,7 +22,10 @@ extension Node {
     /// Performs one bounded step of the current rebalance.
     mutating func continueRebalance() {
         guard var rebalance = self.rebalance else { return }
-        if !self.isVoter { self.subscription.extend(self.outbox) }
+        // The records of an expired subscription have been dropped, so only a new fetch may renew it.
+        if !self.isVoter, self.subscription.isSubscribed(at: self.now) {
+            self.subscription.extend(self.outbox)
+        }
         // Moving the state out of the property avoids a copy in each step.
         self.rebalance = nil
         // The minimal delay lets pending events be processed first.

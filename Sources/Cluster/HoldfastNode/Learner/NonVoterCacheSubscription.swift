@@ -84,10 +84,12 @@ struct NonVoterCacheSubscription: Sendable {
     mutating func subscribe(_ voters: [HostName], _ outbox: inout Outbox) {
         let isCurrent =
             self.hasFetchedAll(at: outbox.now) && self.source.map(voters.contains) ?? false
+        // The pages from before an expiry may have been dropped.
+        let mayContinue = self.fetch?.allRecords == true && self.isSubscribed(at: outbox.now)
         self.extend(outbox)
         guard !isCurrent else { return }
         self.isComplete = false
-        if self.fetch?.allRecords != true { self.startFetch(allRecords: true, voters, &outbox) }
+        if !mayContinue { self.startFetch(allRecords: true, voters, &outbox) }
     }
 
     private mutating func startFetch(allRecords: Bool, _ voters: [HostName], _ outbox: inout Outbox)

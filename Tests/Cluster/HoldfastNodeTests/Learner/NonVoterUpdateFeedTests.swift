@@ -92,6 +92,19 @@ struct NonVoterUpdateFeedTests {
         #expect(cluster.hosts[self.e]?.node?.cache.keys.count == 0)
     }
 
+    @Test("A balance does not revive an expired subscription, whose records are gone")
+    func balanceAfterExpiry() throws {
+        var cluster = try TestCluster.withNonVoters()
+        _ = cluster.perform(.change(key("k"), .declare(Self.service(on: self.d))), at: self.a)
+        _ = cluster.perform(.syncAll, at: self.e)
+        let isDropped = cluster.run(
+            until: { [e] in $0.cachedRecord(key("k"), on: e) == nil }, within: .seconds(90))
+        try #require(isDropped)
+        _ = cluster.perform(.rebalance(isDryRun: true), at: self.e)
+        #expect(cluster.perform(.syncAll, at: self.e) == .synced)
+        #expect(cluster.cachedRecord(key("k"), on: self.e) != nil)
+    }
+
     @Test("X4: A subscribed non-voter drops the values that a recovery lost")
     func valuesLostInRecoveryAreEvicted() throws {
         var cluster = try TestCluster.withNonVoters()
