@@ -22,7 +22,9 @@ package struct AgentReexec: Sendable {
 
     var keys: HostKeyStore? { self.directory.map(HostKeyStore.init) }
 
-    /// Marks the data directory to be emptied by the next agent, which may block on the disk.
+    /// Writes the marker that makes the next agent empty the data directory.
+    ///
+    /// The write may block, so it belongs on the data loop.
     ///
     /// - Returns: The sentences that name the directories with old files, if there are any.
     func markToBeEmptied(keepsFiles: Bool) throws -> String {
