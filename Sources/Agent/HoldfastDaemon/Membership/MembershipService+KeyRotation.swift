@@ -33,6 +33,15 @@ extension MembershipService {
         _ security: PeerTLSContext, _ keys: HostKeyStore,
         _ completion: @escaping ReplyHandler<MembershipDocument>
     ) {
+        guard !self.isStoringKey else {
+            let failure = APIFailure(
+                status: 409, summary: "cannot start another rotation of this host's key",
+                why: "an earlier 'holdfast rekey' is still writing its key to the data directory",
+                next: "wait for that command; 'holdfast status' shows whether the disk hangs",
+                exit: .temporary)
+            return completion(.failure(failure))
+        }
+        self.isStoringKey = true
         let fullChain = self.hosts(notConfirming: security.fingerprint).first.map(
             self.keyChainFullError)
         self.node.onDataLoop {
@@ -45,6 +54,7 @@ extension MembershipService {
             try keys.store(key)
             return key
         } completion: { (result: Result<HostKey, any Error>) in
+            self.isStoringKey = false
             do {
                 let key = try result.get()
                 try security.setKey(key)

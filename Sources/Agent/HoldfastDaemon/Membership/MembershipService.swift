@@ -26,6 +26,10 @@ final class MembershipService {
     var wasReportedRemoved = false
     /// Whether `recordKey` is waiting for a response or for its next attempt.
     var isRecordingKey = false
+    /// Whether a new key is being written.
+    ///
+    /// The confirmations that allow a rotation say nothing about a second one behind it.
+    var isStoringKey = false
 
     /// How long a response waits for an automatic follow-up, such as a new session or a voter
     /// change.

@@ -133,6 +133,21 @@ extension EndToEndTests.NetworkTests {
             }
         }
 
+        @Test(
+            "Rotations of the key do not pile up behind a hung disk (M17)", .timeLimit(.minutes(3)))
+        func secondRotation() throws {
+            var options = Network.options(canStall: true)
+            options.size = 1
+            try Cluster.runFormed(options) { cluster in
+                try cluster.hosts[0].disk?.stall()
+                try cluster.expectCommand("for _ in 1 2; do holdfast rekey >> said 2>&1 & done")
+                try cluster.retryUntilSuccess("grep 'is still writing its key' said")
+                cluster.hosts[0].disk?.resume()
+                try cluster.retryUntilSuccess("grep 'has a new key' said")
+                try cluster.retryUntilSuccess("holdfast rekey")
+            }
+        }
+
         @Test("A witness whose disk hangs says so, and no job stops (D6)", .timeLimit(.minutes(3)))
         func witness() throws {
             try Cluster.run(Network.options(canStall: true)) { cluster in
