@@ -12,8 +12,9 @@ extension Node {
 
     /// Acts on the length of the current stall, and sets a timer for as long as it lasts.
     mutating func checkDisks() {
-        // The voters renew a lease only under their own version.
+        // The voters renew a lease only under their own version. A swap is not chosen yet (V4).
         if self.session.isDiskStalled, !self.reconfiguration.isActivating,
+            self.externalStore.ownership?.head.state != .loading,
             self.membership.switchEarly()
         {
             self.didSeal()
