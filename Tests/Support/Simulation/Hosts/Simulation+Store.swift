@@ -201,7 +201,12 @@ extension Simulation {
         if head.cluster == self.store.damagedCluster, head.checksum != nil {
             self.checker.fail(.lossIsNoticed, "\(self.names[host]) commits after a loss of changes")
         }
-        if head.state == .loading, let previous, previous.nonce != head.nonce {
+        // V14: the commit that a voter repeats over a standby's swap can date from its own loading.
+        let undoesSwap =
+            previous?.state == .loading && head.version < previous?.version ?? 0
+            && self.checker.membership.newest?.version == head.version
+            && self.checker.membership.newest?.voters == [head.voter]
+        if head.state == .loading, !undoesSwap, let previous, previous.nonce != head.nonce {
             self.statistics.takeovers += 1
             self.checker.recordTakeover(head)
             if head.voter != previous.voter, !previous.standbys.contains(head.voter.acceptor) {

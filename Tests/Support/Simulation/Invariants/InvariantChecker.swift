@@ -98,7 +98,10 @@ struct InvariantChecker: Sendable {
 
     /// Discards the history of all registers, because a recovered cluster starts from the surviving
     /// rows.
+    ///
+    /// A host that those rows do not mention counts its sessions from 1 again (R6).
     mutating func resetRegisters() {
+        self.closedThrough = self.closedThrough.map { _ in 0 }
         self.registers = [:]
         self.appliedRequests = [:]
     }
