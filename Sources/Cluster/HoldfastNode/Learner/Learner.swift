@@ -485,9 +485,10 @@ extension Learner.Chosen where Record == KeyRecord {
     /// Returns whether a newer record continues the restart delay of this record (C3).
     ///
     /// A record that only decides ticks must not restart the delay. Otherwise the delay would never
-    /// end if ticks are more frequent than the delay.
+    /// end if ticks are more frequent than the delay. A record keeps its delay during the next run,
+    /// whose age must not include it (C32).
     fileprivate func sharesDelay(with newer: KeyRecord) -> Bool {
-        newer.delay > .zero && newer.delay == self.record.delay
+        newer.delay > .zero && newer.delay == self.record.delay && newer.holder == nil
             && newer.lastOutcome == self.record.lastOutcome
             && newer.schedule?.run == self.record.schedule?.run
     }
