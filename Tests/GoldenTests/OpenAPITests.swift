@@ -10,7 +10,8 @@ struct OpenAPITests {
     @Test("Every enumeration in a response accepts a value that a later agent adds")
     func enumerationsAreOpen() throws {
         let types: [any Decodable.Type] = [
-            AlertDocument.State.self, ApplyResult.Outcome.self, ClusterProblemDocument.Kind.self,
+            AlertDocument.State.self, ApplyResult.Outcome.self, DeploymentDocument.State.self,
+            ClusterProblemDocument.Kind.self,
             EntryDocument.Basis.self, EntryEventDocument.Kind.self, EntryWriteOutcome.Refusal.self,
             HostDocument.State.self, IDSequenceDocument.Kind.self, JobRevisionDocument.Status.self,
             KeyDocument.Basis.self, KeyDocument.DesiredState.self, KeyDocument.Failure.Kind.self,

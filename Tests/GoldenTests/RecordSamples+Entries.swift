@@ -96,15 +96,32 @@ extension RecordSamples {
             EncodedSample("agreed-numbers", numbers.value),
             EncodedSample("agreed-bounds", AgreedSequenceRecord(start: 5, maximum: 9).value),
             EncodedSample("free-sequence", EntryRecord.freeSequenceMarker),
-            EncodedSample(
-                "revisions",
-                JobRevision.bytes(of: [
-                    JobRevision(
-                        number: 2, status: .good, applied: "2026-07-01T12:00:00.000Z", set: "shop",
-                        job: .object(omittingNil: ["shell": .string("a")]), role: .operator,
-                        isComplete: true),
-                    JobRevision(number: 1, status: .failed, applied: "", job: nil),
-                ])),
         ]
+    }
+
+    func revisionHistories() -> [EncodedSample] {
+        var history = RevisionHistory(in: nil)
+        var spec = JobSpec(command: ["/bin/true"])
+        history.save(
+            JobRevision(
+                .init(number: 1, set: nil, appliedAt: self.time(1)), status: .failed, spec: spec))
+        spec.role = .operator
+        var revision = JobRevision(
+            .init(number: 2, set: "shop", appliedAt: self.time(2)), status: .good, spec: spec)
+        (revision.isComplete, revision.prunedBy, revision.info.lineage.replaced) = (true, 7, 1)
+        history.save(revision)
+        return [EncodedSample("revisions", history.bytes)]
+    }
+
+    func ledgers() -> [EncodedSample] {
+        var (ledger, options) = (DeploymentLedger(in: nil), Deployment.Options(.apply))
+        ledger.open(options, nonce: 8, above: 0, at: self.time(1))
+        (options.revertsOnFailure, options.timeout, options.role) = (true, .seconds(9), .operator)
+        ledger.open(options, nonce: 9, above: 0, at: self.time(2))
+        ledger[2]?.enter(.reverting, because: "web@1 failed", at: self.time(3))
+        ledger[2]?.culprit = try? Key("web@1")
+        ledger[2]?.subject = "web@"
+        ledger[2]?.waitsFor = "web@1 to start"
+        return [EncodedSample("deployments", ledger.bytes)]
     }
 }

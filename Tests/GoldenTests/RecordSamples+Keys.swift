@@ -55,6 +55,17 @@ extension RecordSamples {
                     .advanced(to: .failed, because: "exited 1")
                 $0.move?.drain = 3
             },
+            self.keyRecord("reverting") {
+                var (mark, target) = (
+                    DeploymentMark(7, .replace),
+                    DeploymentTarget(JobSpec(command: ["/bin/true"]), set: "a")
+                )
+                (target.isRestoration, target.lineage) = (true, RevisionLineage())
+                (mark.reverted, mark.target, mark.lastRevision) = (mark.attempt, target, 3)
+                mark.reverted?.phase = .failed
+                mark.reverted?.failedRun = self.runOutcome(token: 5)
+                $0.mark = mark
+            },
             self.keyRecord("paused-queue") {
                 $0.queuePause = SchedulePause(since: self.time(0), until: self.time(60), note: "n")
             },

@@ -125,6 +125,11 @@ struct ReferenceTableTests {
         var engine = EngineDocument(name: "etcd", voter: "h1", standbys: [])
         (engine.ok, engine.latencySeconds) = (true, 1)
         status.engine = engine
+        status.mixedPools = []
+        status.deployments = [
+            DeploymentDocument(
+                number: 1, state: .rolling, started: "", jobs: 1, done: 0, summary: "")
+        ]
         let host = HostDocument(
             host: "h1", state: .up, epoch: 1, address: "", isSelf: true, running: 1)
         var job = JobMetrics.Job(key: "report", hasFailed: false)

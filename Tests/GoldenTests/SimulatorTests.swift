@@ -36,7 +36,6 @@ struct SimulatorTests {
                 [1],
                 [
                     \.taskRuns, \.alerts, \.recordedRuns, \.savedRevisions, \.invitedHosts,
-                    \.updatedJobs,
                     \.agreedNumbers,
                 ]
             )
@@ -50,6 +49,7 @@ struct SimulatorTests {
         case .servers: ([1], [\.lockGrants])
         case .drains: ([1, 3], [\.powerCuts, \.launches, \.taskRuns])
         case .pools: ([1], [\.hooksAndProbes, \.launches])
+        case .deployments: ([2], [\.deployments, \.agentCrashes])
         case .durations: ([1], [\.reconfigurations, \.isolations, \.agentCrashes])
         case .releases: ([1, 5], [\.unreadableAnswers, \.taskRuns])
         case .undying: ([23], [\.slowKills])

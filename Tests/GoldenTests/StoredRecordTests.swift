@@ -21,6 +21,8 @@ struct StoredRecordTests {
             ("schedule", record, try samples.schedules()), ("entry", nil, try samples.entries()),
             ("task", nil, try samples.tasks()), ("permit-log", nil, samples.permitLogs()),
             ("past-runs", nil, try samples.runHistories()),
+            ("revisions", nil, samples.revisionHistories()),
+            ("deployments", nil, samples.ledgers()),
             ("invitation", nil, try samples.invitations()),
             ("json", Int(EntryRecord().bytes[0]), try samples.jsonValues()),
             ("session", nil, try samples.sessions()), ("host", nil, try samples.hosts()),

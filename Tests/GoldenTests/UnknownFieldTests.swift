@@ -75,6 +75,8 @@ struct UnknownFieldTests {
             task.phase = .done
             return task.bytes
         }
+        try self.check(self.samples.revisionHistories()) { try RevisionHistory(bytes: $0).bytes }
+        try self.check(self.samples.ledgers()) { try DeploymentLedger(bytes: $0).bytes }
         try self.check(self.samples.permitLogs()) { try PermitLog(bytes: $0).bytes }
         try self.check(self.samples.invitations()) { try InvitationRecord(bytes: $0).bytes }
         try self.check(self.samples.storeHeads()) { try StoreHead(bytes: $0).bytes }
@@ -95,9 +97,5 @@ struct UnknownFieldTests {
         state.unsent = nil
         let alert = try JSON(parsing: try #require(EntryRecord.encode(state, replacing: record)))
         #expect(alert["later"] == .array([.integer(7)]) && alert["unsent"] == nil)
-
-        record.value = Array(#"[{"applied":"","later":7,"number":1,"status":"later"}]"#.utf8)
-        let revisions = JobRevision.bytes(of: JobRevision.list(in: record))
-        #expect(String(decoding: revisions, as: UTF8.self).contains(#""later":7"#))
     }
 }

@@ -137,6 +137,11 @@ def jobs():
     next(events)
     call("PUT", "/v1/jobs", body={"jobs": [{"key": "web", "job": {**web, "nice": 1}}]})
     call("GET", "/v1/keys/{key}/revisions", "web", until=lambda list: len(list["revisions"]) > 1)
+    for path in ["/v1/undo", "/v1/restart"]:
+        started = call("POST", path, body={"keys": ["web"], "options": {"min_healthy_seconds": 0}})
+        number = str(started["deployment"]["number"])
+        call("GET", "/v1/deployments/{deployment}", number, wait=30, until=lambda row: "ended" in row)
+        call("GET", "/v1/deployments/{deployment}/jobs", number)
     call("GET", "/v1/keys/{key}/runs", "web", until=lambda list: list["runs"])
     failing = {"command": ["/no/such/program"], "restart": "never", **pinned}
     call("POST", "/v1/keys/{key}/run", "a/b c", body=failing, wait=30)

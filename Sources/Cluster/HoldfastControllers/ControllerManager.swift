@@ -43,13 +43,20 @@ package struct ControllerManager: Sendable {
             ControllerRunner(RunHistoryController(maxPendingKeys: settings.maxPendingHistories)),
             ControllerRunner(JobRevisionController()),
             ControllerRunner(PoolController()),
+            ControllerRunner(DeploymentStager()),
+            ControllerRunner(DeploymentController()),
             ControllerRunner(InvitationController()),
             ControllerRunner(AgreedSequenceController(randomness: randomness)),
         ]
     }
 
-    /// Creates a manager with only the controller that a node needs to finish a drain.
-    package init() { self.runners = [ControllerRunner(PoolController())] }
+    /// Creates a manager with only the controllers that finish drains and deployments.
+    package init() {
+        self.runners = [
+            ControllerRunner(PoolController()), ControllerRunner(DeploymentStager()),
+            ControllerRunner(DeploymentController()),
+        ]
+    }
 
     /// Notes a change of the cache, and returns `false` if it cannot concern any controller.
     @discardableResult

@@ -1,12 +1,15 @@
 package import HoldfastCore
-package import HoldfastJSON
 package import HoldfastNode
-import HoldfastRecords
+package import HoldfastRecords
 
 /// An operation that a client asks a controller to perform.
 package enum ControllerOperation: Sendable {
-    /// Saves a revision that is about to be replaced by `successor`, or deleted if that is `nil`.
-    case saveRevision(Key, JobRevision, successor: JSON?)
+    /// Stages one batch of a deployment.
+    case deploy(DeploymentRequest)
+    /// Abandons the deployment of the request with this nonce, unless it is being committed.
+    case cancelDeployment(nonce: UInt64)
+    /// Saves the revision of a job that is about to be deleted.
+    case saveRevision(Key, JobRevision)
     /// Stores an invitation under its ID, unless the same invitation is already stored.
     case createInvitation(UInt64, InvitationRecord, validity: Duration)
     /// Records that a host joins with the invitation that has this ID.
@@ -25,7 +28,8 @@ package enum ControllerOperation: Sendable {
     /// The internal entry that the operation changes.
     var entry: EntryID? {
         switch self {
-        case .saveRevision(let key, _, _): EntryID(bucket: .jobRevisions, key: key)
+        case .deploy, .cancelDeployment: nil
+        case .saveRevision(let key, _): RevisionHistory.entry(of: key)
         case .createInvitation(let id, _, _), .useInvitation(let id, _): EntryID(invitation: id)
         case .allocate(let name, _), .hostNumber(let name), .resumeSequence(let name, _):
             EntryID(sequence: name)
@@ -41,11 +45,10 @@ package typealias ControllerOperationID = UInt64
 /// The outcome of a `ControllerOperation`.
 package enum ControllerOperationResult: Equatable, Sendable {
     case done
+    case deployment(DeploymentRequest.Result)
     case numbers(ClosedRange<UInt64>)
     /// The definition was not saved, because too many jobs were deleted in the last minute.
     case rateLimited
-    /// The definition does not fit in an entry, so only its number and status were saved.
-    case revisionTooLarge
     /// Another invitation has the same ID.
     case invitationExists
     case unknownInvitation

@@ -134,6 +134,8 @@ package struct ClusterEventLogEntry: Hashable, Sendable {
         case moveBlocked = "move-blocked"
         /// A rebalance has finished or was stopped.
         case balanced
+        /// A deployment has begun, waits for something else, or has ended.
+        case deployment
         case hostSuspected = "host-suspected"
         case hostReachable = "host-reachable"
         case quorumReached = "quorum-reached"

@@ -148,9 +148,12 @@ package enum RequestedEntryChange: Hashable, Sendable {
 /// A user's change to a job.
 package enum RequestedJobChange: Hashable, Sendable {
     case declare(JobSpec)
-    case update(JobUpdate)
+    /// A step of a deployment, which waits for the cluster time if it installs a schedule.
+    indirect case deploy(DeploymentStep, needsClusterTime: Bool = false)
     case run(JobSpec)
     case remove
+    /// Deletes the job only if it has this revision (C25).
+    case removeRevision(UInt64)
     case start
     case stop
     case restart

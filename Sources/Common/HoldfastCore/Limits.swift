@@ -22,9 +22,9 @@ package enum Limits {
     package static let joinResponseBytes = 4 * 1024 * 1024
     /// The maximum encoded size of one register's record.
     ///
-    /// The largest job fits together with the longest tick history, so an accepted record always
-    /// has space to grow.
-    package static let recordBytes = 512 * 1024
+    /// The largest job fits together with its staged successor and the longest tick history, so an
+    /// accepted record always has space to grow.
+    package static let recordBytes = 768 * 1024
     /// The maximum number of registers that one message lists.
     ///
     /// They fit in a frame even with the longest names.
@@ -65,6 +65,8 @@ package enum Limits {
     package static let queuedChangesPerRegister = 4096
     /// The maximum size of one value in the key-value store.
     package static let entryBytes = 64 * 1024
+    /// The maximum size of the saved revisions of a job, which holds two of the largest definitions.
+    package static let revisionHistoryBytes = 400 * 1024
     package static let sequenceNameBytes = 63
     /// The maximum number of sequence numbers that one request allocates.
     package static let numbersPerCall = 4096

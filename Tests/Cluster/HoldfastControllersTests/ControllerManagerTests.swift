@@ -122,56 +122,15 @@ struct ControllerManagerTests {
     func concurrentRevisions() throws {
         let key = try Key("job")
         let revisions = [1, 2].map {
-            JobRevision(number: $0, status: .good, applied: "", job: .integer($0))
+            JobRevision(
+                .init(number: $0, set: nil, appliedAt: Driver.now.wall), status: .good,
+                spec: JobSpec(command: ["\($0)"]))
         }
         var (first, second) = (try Driver(), try Driver())
-        first.submit([1: .saveRevision(key, revisions[0], successor: nil)])
-        second.submit([1: .saveRevision(key, revisions[1], successor: nil)])
+        first.submit([1: .saveRevision(key, revisions[0])])
+        second.submit([1: .saveRevision(key, revisions[1])])
         second.respond(.entry(first.proposed, .exists))
-        #expect(JobRevision.list(in: second.proposed) == revisions.reversed())
-    }
-
-    /// Returns the revisions that remain after each of `saved` was replaced by its successor.
-    private static func kept(_ saved: [(job: String, status: JobRevision.Status, next: String)])
-        throws -> [JobRevision]
-    {
-        let key = try Key("job")
-        var driver = try Driver()
-        var work: [ControllerOperationID: ControllerOperation] = [:]
-        for (number, item) in zip(UInt64(1)..., saved) {
-            let revision = JobRevision(
-                number: number, status: item.status, applied: "", job: .string(item.job))
-            work[number] = .saveRevision(key, revision, successor: .string(item.next))
-        }
-        driver.submit(work)
-        return JobRevision.list(in: driver.proposed)
-    }
-
-    @Test("The last good revision outlasts any number of failed ones", arguments: [1, 20_000])
-    func lastGoodRevision(size: Int) throws {
-        let failed = (2...15).map { "\($0)" + String(repeating: "x", count: size) }
-        let kept = try Self.kept([("good", .good, "")] + failed.map { ($0, .failed, "") })
-        #expect(
-            kept.map(\.number) == (size == 1 ? Array((7...15).reversed()) : [15, 14, 13]) + [1])
-    }
-
-    @Test("A restored definition replaces its stored copy, whose fields are sorted")
-    func fieldOrder() {
-        let fields: [JSON.Field] = [.init("command", .null), .init("user", .null)]
-        let stored = JobRevision(number: 1, status: .good, applied: "", job: .object(fields))
-        let restored = JobRevision(
-            number: 3, status: .untested, applied: "", job: .object(fields.reversed()))
-        let merged = [stored].merging(restored)
-        #expect(merged.map(\.number) == [3] && merged.map(\.status) == [.good])
-    }
-
-    @Test("Rollbacks displace no revision, and a definition that ran well stays good")
-    func repeatedRollbacks() throws {
-        let full = (1...10).map { ("\($0)", JobRevision.Status.good, "") }
-        let kept = try Self.kept(
-            full + [("11", .good, "1"), ("1", .failed, "11"), ("11", .untested, "2")])
-        #expect(kept.map(\.number) == [13, 12] + (2...10).reversed())
-        #expect(Set(kept.map(\.job)).count == 11 && kept.allSatisfy { $0.status == .good })
+        #expect(RevisionHistory(in: second.proposed).revisions == revisions.reversed())
     }
 
     @Test("A host with an incomplete cache forgets an evicted job that has alert hooks")

@@ -683,6 +683,68 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c32SiblingIsAwaited
     /// The last instance that works is stopped.
     case c32LastInstanceStays
+    /// A deployment stops a ready instance without the turn of its pool.
+    case c32DeploymentNeedsTurn
+    /// A deletion removes a revision that was not saved.
+    case c25DeletionNamesRevision
+    /// A deployment replaces a revision that it has not saved.
+    case c25RevisionIsSaved
+    /// A write to the ledger overwrites a newer one.
+    case c33LedgerCompareAndSwap
+    /// Staging replaces a mark that the stager has not seen.
+    case c33OwnerIsNamed
+    /// A deployment takes the jobs of another one that is still open.
+    case c33OwnerEndsFirst
+    /// A restart supersedes an open deployment.
+    case c33RestartSupersedesNothing
+    /// A deployment skips a job that an earlier one is about to mark.
+    case c33NoSkipBehindStaging
+    /// A deployment skips a job whose revision has failed.
+    case c33OnlyConfirmedIsSkipped
+    /// A deployment changes jobs while it is staging.
+    case c33CommitIsAwaited
+    /// A controller decides the outcome from some of the jobs.
+    case c33AllMarksAreAwaited
+    /// A deployment whose client has died stays open.
+    case c33StagingIsAbandoned
+    /// A deployment brings back a job that its user has deleted.
+    case c33DeletionClosesMark
+    /// A late step of one deployment advances the mark of another.
+    case c34StepNamesDeployment
+    /// A late step of a deployment advances its revert.
+    case c34StepNamesPhase
+    /// A deployment interrupts a running migration.
+    case c35MigrationIsNotReplaced
+    /// A restart interrupts a running migration.
+    case c35MigrationIsNotRestarted
+    /// An apply skips a changed migration.
+    case c35OnlyRestorationSkips
+    /// A rollback runs a migration.
+    case c35RestoredMigrationIsSkipped
+    /// A job changes before its migration has succeeded.
+    case c36MigrationIsAwaited
+    /// A job changes before its changed dependency works.
+    case c36DependencyIsAwaited
+    /// A change succeeds as soon as its run is ready.
+    case c36MinimumHealthyTime
+    /// A deployment continues after a changed job has failed.
+    case c36FailureStopsAllSteps
+    /// A deployment waits forever for a job that cannot start.
+    case c36WaitHasTimeout
+    /// The revisions of a failed deployment stay confirmed.
+    case c37FailureUnconfirms
+    /// A rollback restores a revision that has failed.
+    case c37FallbackIsConfirmed
+    /// An undo takes a release back on only some instances.
+    case c37UndoTakesWholeRelease
+    /// An operator's rollback restores an administrator's role.
+    case c37RollbackRaisesNoRole
+    /// A job that is only staged is collected as a tombstone.
+    case x2OpenMarkIsKept
+    /// The mark of a pruned job is closed while an earlier deployment is staging.
+    case x2FenceOutlastsStaging
+    /// A late step of a deployment takes effect after a recovery.
+    case r8DeploymentIsAbandoned
     /// A hook or probe keeps executing while its run is frozen.
     case g3HooksFreezeWithJob
     /// The time for which a run was frozen counts against its health check or its ready timeout.

@@ -1,7 +1,7 @@
 import HoldfastCore
 import HoldfastSimulation
 
-/// The mutants of the controllers (C14), and of job updates (C25).
+/// The mutants of the controllers (C14).
 extension MutationTest {
     static let controllerTests: [MutationTest] = [
         Self.randomized(
@@ -12,7 +12,6 @@ extension MutationTest {
             .controllers, .c14HistoryCompareAndSwap, violates: [.runHistory]),
         Self.randomized(
             .controllers, .c14RevisionCompareAndSwap, violates: [.revisions]),
-        Self.randomized(.controllers, .c25RevisionIsCompared, violates: [.revisions, .defect]),
         Self.randomized(
             .controllers, .c14InvitationCompareAndSwap, violates: [.invitationLimit]),
         Self.randomized(

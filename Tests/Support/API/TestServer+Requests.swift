@@ -111,7 +111,8 @@ extension TestServer {
         _ keys: [String], _ job: String = #"{"command":["/bin/true"],"start":"on-demand"}"#
     ) throws {
         let job = try JSON.decode(JobDocument.self, from: job.utf8)
-        let body = ApplyRequest(jobs: keys.map { .init(key: $0, job: job) })
+        let body = ApplyRequest(
+            jobs: keys.map { .init(key: $0, job: job) }, options: .init(minHealthySeconds: 0))
         try self.call(EndpointRequest(.applyJobs, body: body))
     }
 }

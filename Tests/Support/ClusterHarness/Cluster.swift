@@ -288,7 +288,8 @@ final class Cluster {
             ApplyRequest.Job(key: job.key.text, job: JobDocument(job.spec))
         }
         let result = try (host ?? self.hosts[0]).api.send(
-            EndpointRequest(.applyJobs, body: ApplyRequest(jobs: jobs)))
+            EndpointRequest(
+                .applyJobs, body: ApplyRequest(jobs: jobs, options: .init(minHealthySeconds: 0))))
         for row in result.results where row.outcome != .created && row.outcome != .changed {
             throw HarnessError("'\(row.key)' was not declared: \(row.outcome) \(row.error ?? "")")
         }

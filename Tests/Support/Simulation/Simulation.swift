@@ -70,6 +70,7 @@ package struct Simulation: Sendable {
     var leaseDurations: [Int: Duration] = [:]
     var workload: QueueWorkload
     var controllers = ControllerWorkload()
+    var deployments = DeploymentWorkload()
     var resource: SimulatedResource
     var membershipOperator = SimulatedOperator()
     var recovery = SimulatedRecoveryOperator()
@@ -107,6 +108,15 @@ package struct Simulation: Sendable {
         self.checker.supervision.dependencyAgeLimit = settings.isCalm ? .seconds(1) : nil
         if settings.hasPools, settings.hasTemplate {
             self.checker.supervision.pool = PoolCheckerState(isCalm: settings.isCalm)
+        }
+        if settings.hasDeployments {
+            let time: Duration = settings.seed % 4 == 2 ? .seconds(5) : .seconds(1)
+            (self.checker.deployments.isEnabled, self.checker.deployments.isCalm) = (
+                true, settings.isCalm
+            )
+            self.checker.deployments.hasInterference = settings.seed % 5 == 0
+            self.checker.deployments.minimumHealthyTime = time
+            self.checker.deployments.pool.minimumHealthyTime = time
         }
         self.cutUntil = Array(repeating: .zero, count: settings.hostCount * settings.hostCount)
         self.isBuffering = self.cutUntil.map { _ in false }
@@ -172,6 +182,7 @@ package struct Simulation: Sendable {
             self.run(for: self.settings.convergencePhase)
             self.requireGoodHosts()
             self.requireEndedMoves()
+            self.requireEndedDeployments()
             self.requireConvergence()
             self.requireEndedBindingsDeleted()
             self.requireFinishedTasks()

@@ -54,6 +54,8 @@ package struct SimulationSettings: Sendable {
     package var hasDrains = false
     /// Whether all jobs are services of one pool, which drains, moves and balances compete for.
     package var hasPools = false
+    /// Whether clients deploy, roll back and restart an application.
+    package var hasDeployments = false
     /// Whether the jobs are instances of one template, which need its turn to move (C32).
     package var hasTemplate = true
     /// Whether some lock holders are never killed (G29), and locks are broken (G28).

@@ -270,7 +270,7 @@ final class DashboardPages {
                 EnvironmentVariable(name: $0.name, value: JobDocument.hiddenValue)
             }
             details.definition = JobsFile.serializeFields(of: spec)
-            let revisions = JobUpdater(self.node).cachedRevisions(of: key)
+            let revisions = JobRevisionStore(self.node).cachedRevisions(of: key)
             let specs = revisions.map { try? $0.job?.spec(of: key) } + [nil]
             details.revisions = revisions.enumerated().map { index, revision in
                 guard let new = specs[index], let old = specs[index + 1] else {

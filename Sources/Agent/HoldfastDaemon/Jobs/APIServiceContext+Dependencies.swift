@@ -12,11 +12,13 @@ extension APIServiceContext {
     /// Calls `body` if the dependencies of `jobs` exist and form no cycle, and otherwise `onFailure`.
     ///
     /// The other jobs that they reach are read from a quorum, because the cache may be incomplete.
-    /// It also fails if it would stop a run that could not start again.
+    /// It also fails if it would stop a run that could not start again. The jobs that earlier batches of
+    /// `deployment` have staged count with their new definitions.
     ///
     /// - Returns: A function that cancels the check, or the work that `body` has started.
     func checkDependencies(
-        of jobs: [(Key, JobSpec)], onFailure: @escaping (APIFailure) -> Void,
+        of jobs: [(Key, JobSpec)], in deployment: UInt64? = nil,
+        onFailure: @escaping (APIFailure) -> Void,
         then body: @escaping () -> Cancellation
     ) -> Cancellation {
         guard jobs.contains(where: { !$0.1.dependencies.isEmpty }) else { return body() }
@@ -29,7 +31,9 @@ extension APIServiceContext {
                 if let problem = graph.problems.first { return onFailure(APIFailure(problem)) }
                 return self.requireCompleteCache("cannot check the dependencies", onFailure) {
                     guard !isCancelled else { return }
-                    if let failure = self.interruptionFailure(jobs) { return onFailure(failure) }
+                    if let failure = self.interruptionFailure(jobs, in: deployment) {
+                        return onFailure(failure)
+                    }
                     cancelBody = body()
                 }
             }
@@ -37,7 +41,8 @@ extension APIServiceContext {
             for key in keys {
                 self.node.request(.read(key)) { response in
                     if case .chosen(let record) = response {
-                        graph.resolve(key, as: record?.job.map { .init($0.spec) } ?? .missing)
+                        let spec = record?.stagedSpec(in: deployment) ?? record?.job?.spec
+                        graph.resolve(key, as: spec.map { .init($0) } ?? .missing)
                     } else {
                         failure = self.readFailure("cannot check the dependency '\(key)'", response)
                     }
@@ -54,10 +59,24 @@ extension APIServiceContext {
         }
     }
 
+    /// Returns an error if a running job could not start again.
+    ///
+    /// The cache must be complete.
+    func restartFailure(_ key: Key) -> APIFailure? {
+        let cache = self.node.cache
+        guard let record = cache.keys[key]?.record, record.holder != nil, let job = record.job
+        else { return nil }
+        return cache.restartObstacles(of: key, job.spec).first.map {
+            APIFailure("cannot restart '\(key)'", $0)
+        }
+    }
+
     /// Returns an error if applying `jobs` would stop a run that could not start again.
     ///
     /// A dependency that is on its way, or that the same request starts again, does not count.
-    private func interruptionFailure(_ jobs: [(Key, JobSpec)]) -> APIFailure? {
+    private func interruptionFailure(_ jobs: [(Key, JobSpec)], in deployment: UInt64?)
+        -> APIFailure?
+    {
         let (cache, now) = (self.node.cache, NodeDriver.now())
         let changed = jobs.filter {
             cache.keys[$0]?.record.job?.spec.isRunEquivalent(to: $1) != true
@@ -66,8 +85,10 @@ extension APIServiceContext {
         let candidates = cache.candidates(at: now)
         func isLasting(_ obstacle: UnmetDependency) -> Bool {
             // A new definition runs at once, unless a user has stopped the job.
-            guard newSpecs[obstacle.key] == nil else { return obstacle.reason == .stopped }
             let record = cache.keys[obstacle.key]?.record ?? KeyRecord()
+            guard newSpecs[obstacle.key] ?? record.stagedSpec(in: deployment) == nil else {
+                return obstacle.reason == .stopped
+            }
             return obstacle.needsOperator || obstacle.reason == .awaitsTick
                 || cache.failure(of: obstacle.key, record, candidates, at: now) != nil
         }
@@ -92,6 +113,12 @@ extension APIServiceContext {
             }
         }
         return nil
+    }
+}
+
+extension KeyRecord {
+    fileprivate func stagedSpec(in deployment: UInt64?) -> JobSpec? {
+        self.fence == deployment ? self.mark?.target?.spec : nil
     }
 }
 

@@ -9,11 +9,11 @@ extension JobService {
     ///
     /// `policy` decides which users and groups an operator may choose for a job.
     func register(
-        with router: Router, _ admission: WriteAdmission, _ queues: QueueService,
+        with router: Router, _ admission: WriteAdmission,
         policy: HostJobLaunchPolicy
     ) {
         self.registerReads(with: router)
-        self.registerDefinitions(with: router, admission, queues, policy: policy)
+        self.registerDefinitions(with: router, admission, policy: policy)
         router.handle(.startJob) {
             $0.cancelOnDisconnect(
                 self.start($0[.key], wait: $0[.wait], auditor: $0.auditor, self.reply(to: $0)))
@@ -107,28 +107,9 @@ extension JobService {
     }
 
     private func registerDefinitions(
-        with router: Router, _ admission: WriteAdmission, _ queues: QueueService,
+        with router: Router, _ admission: WriteAdmission,
         policy: HostJobLaunchPolicy
     ) {
-        router.handle(.applyJobs) { request in
-            let (role, rights) = (request.role, PrivilegeEscalationCheck(for: request, policy))
-            request.decode(inBackground: true) { body in
-                var jobs = try Self.jobs(in: body)
-                for index in jobs.indices {
-                    jobs[index].1.role = body.jobs[index].asOperator == true ? .operator : role
-                }
-                try rights.check(jobs)
-                return (jobs, try Self.options(in: body, for: jobs.map(\.0)))
-            } then: { jobs, options in
-                admission.admit(
-                    .jobs(jobs.map(\.0), in: self.node.cache), for: request,
-                    else: "cannot apply the jobs"
-                ) {
-                    request.cancelOnDisconnect(
-                        self.apply(jobs, options: options, auditor: request.auditor, request.reply))
-                }
-            }
-        }
         router.handle(.runJob) { request in
             let (key, rights) = (request[.key], PrivilegeEscalationCheck(for: request, policy))
             let (role, owner) = (request.role, request[.attach])
@@ -170,15 +151,12 @@ extension JobService {
                 guard body.ifRevisions?.count ?? keys.count == keys.count else {
                     throw APIFailure.invalidBody("if_revisions", "each key needs one revision")
                 }
-                guard body.ifIdle != true || body.ifRevisions != nil else {
-                    throw APIFailure.invalidBody("if_idle", "it needs 'if_revisions'")
-                }
                 let revisions = Dictionary(uniqueKeysWithValues: zip(keys, body.ifRevisions ?? []))
-                return (keys, revisions, body.ifIdle == true)
-            } then: { keys, revisions, ifIdle in
+                return (keys, revisions)
+            } then: { keys, revisions in
                 BulkJobDeletionOperation(keys, for: request, on: self.node.loop) {
                     self.delete(
-                        $0, ifRevision: revisions[$0], unlessBusyIn: ifIdle ? queues : nil,
+                        $0, ifRevision: revisions[$0],
                         waits: false, auditor: request.auditor, $1)
                 }.start()
             }
@@ -222,21 +200,8 @@ extension JobService {
         }
     }
 
-    private static func options(in body: ApplyRequest, for keys: [Key]) throws(APIFailure)
-        -> [Key: JobUpdater.Options]
-    {
-        var options: [Key: JobUpdater.Options] = [:]
-        for (index, job) in body.jobs.enumerated() {
-            if let why = job.set.flatMap(JobRevisionInfo.validationError(forSet:)) {
-                throw .invalidBody("jobs[\(index)].set", why)
-            }
-            options[keys[index]] = .init(set: job.set, expectedRevision: job.ifRevision)
-        }
-        return options
-    }
-
     /// Validates the keys in the array `list` of a request body, where each is at `field`.
-    private static func keys(
+    static func keys(
         _ names: [String], in list: String, field: String = ""
     ) throws(APIFailure) -> [Key] {
         guard names.count <= Limits.jobsPerCall else {
@@ -281,6 +246,7 @@ extension KeyDocument {
         (document.job, document.set, document.description, document.tasks) = (nil, nil, nil, nil)
         (document.waitingFor, document.blockedBy, document.last) = (nil, nil, nil)
         (document.reason, document.warning, document.statusText) = (nil, nil, nil)
+        document.deployment = nil
         document.failure?.message = "the job has failed"
         return document
     }

@@ -19,8 +19,6 @@ final class JobService {
     ///
     /// Clients time out after 30 s.
     private static let deleteTimeout = Duration.seconds(20)
-    /// The maximum number of jobs from one file that are applied concurrently.
-    private static let applyConcurrency = 128
     /// The maximum number of keys that are examined for one page, including those that the filter
     /// excludes.
     private static let maxKeysPerPage = 1024
@@ -54,7 +52,7 @@ final class JobService {
         if stale {
             self.ensureCached(key, completion) {
                 let record = self.node.cache.keys[key]?.record
-                guard record?.isInUse == true else {
+                guard record?.isInUse == true || record?.awaitsCreation == true else {
                     completion(.failure(self.context.unknownKey(key)))
                     return
                 }
@@ -119,7 +117,7 @@ final class JobService {
             )
             return
         }
-        guard let record, record.isInUse else {
+        guard let record, record.isInUse || record.awaitsCreation else {
             completion(.failure(self.context.unknownKey(key)))
             return
         }
@@ -216,47 +214,8 @@ final class JobService {
 
     // MARK: Changes
 
-    /// Applies job definitions, and stops early if the request is canceled.
-    @discardableResult
-    func apply(
-        _ jobs: [(Key, JobSpec)], options: [Key: JobUpdater.Options] = [:],
-        auditor: Auditor = .disabled,
-        _ completion: @escaping ReplyHandler<ApplyResult>
-    ) -> Cancellation {
-        if let failure = self.context.validationFailure(for: jobs) {
-            completion(.failure(failure))
-            return {}
-        }
-        return self.context.checkDependencies(of: jobs, onFailure: { completion(.failure($0)) }) {
-            self.declare(jobs, options, auditor, completion)
-        }
-    }
-
-    private func declare(
-        _ jobs: [(Key, JobSpec)], _ options: [Key: JobUpdater.Options], _ auditor: Auditor,
-        _ completion: @escaping ReplyHandler<ApplyResult>
-    ) -> Cancellation {
-        let run = JobsFileApplyOperation(
-            jobs: jobs, options: options, node: self.node,
-            concurrency: Self.applyConcurrency,
-            auditor: auditor
-        ) { outcome in
-            let subject = jobs.count == 1 ? "the job" : "any of the \(jobs.count) jobs"
-            switch outcome {
-            case .declared(let rows): completion(.success(ApplyResult(results: rows)))
-            // No change was proposed, so none can take effect later.
-            case .failed(let response):
-                completion(.failure(self.context.readFailure("cannot apply \(subject)", response)))
-            case .locked(let locks):
-                completion(.failure(Self.lockConflictError("cannot apply \(subject)", locks)))
-            }
-        }
-        run.start()
-        return run.cancel
-    }
-
     func revisions(_ key: Key, _ completion: @escaping ReplyHandler<JobRevisionList>) {
-        JobUpdater(self.node).revisions(of: key) { response, found in
+        JobRevisionStore(self.node).revisions(of: key) { response, found in
             guard case .chosen(let record) = response else {
                 let summary = "cannot read the revisions of '\(key)'"
                 return completion(.failure(self.context.failure(summary, response)))
@@ -302,17 +261,6 @@ final class JobService {
                 "list its tasks with 'holdfast queue list \(shell: key)', "
                 + "then inspect one with 'holdfast queue show'",
             exit: .badData)
-    }
-
-    private static func lockConflictError(_ summary: String, _ locks: [(Key, LockState)])
-        -> APIFailure
-    {
-        let shown = locks.map { "'\($0)' is a lock: \(LockStateDocument.text($1))" }
-        let advice = locks.map { "; " + LockBreakHints.breakLock($0.0.text, all: true) }.joined()
-        return APIFailure(
-            status: 409, summary: summary, why: shown.joined(separator: "; "),
-            next: "wait until the \(locks.count == 1 ? "lock is" : "locks are") released, or "
-                + "use a different job name; nothing was changed" + advice, exit: .badData)
     }
 
     /// Defines and starts a job, or replies with its status if it already exists.
@@ -393,20 +341,14 @@ final class JobService {
     /// If `revision` is set, a job that has another revision is not deleted.
     @discardableResult
     func delete(
-        _ key: Key, ifRevision revision: UInt64? = nil, unlessBusyIn queues: QueueService? = nil,
+        _ key: Key, ifRevision revision: UInt64? = nil,
         waits: Bool, auditor: Auditor = .disabled,
         _ completion: @escaping ReplyHandler<KeyDocument>
     ) -> Cancellation {
         let completion = CancellableReply(completion)
         func delete(over record: KeyRecord?) {
-            guard let queues, record?.job?.spec.queue != nil else { return commit(over: record) }
-            queues.requireNoUnfinishedTasks(in: key, { completion(.failure($0)) }) {
-                commit(over: record)
-            }
-        }
-        func commit(over record: KeyRecord?) {
-            JobUpdater(self.node).update(
-                key, to: nil, .init(expectedRevision: revision), over: record
+            JobRevisionStore(self.node).delete(
+                key, ifRevision: revision, over: record
             ) { response, job in
                 auditor.record("delete", of: key, response)
                 let grace = job?.spec.stop.grace ?? .seconds(10)
@@ -462,11 +404,8 @@ final class JobService {
         // A non-voter may not have cached the job or its dependencies.
         self.context.requireCompleteCache("cannot restart '\(key)'", { completion(.failure($0)) }) {
             guard !isCancelled else { return }
-            let cache = self.node.cache
-            if let record = cache.keys[key]?.record, record.holder != nil, let job = record.job,
-                let obstacle = cache.restartObstacles(of: key, job.spec).first
-            {
-                return completion(.failure(APIFailure("cannot restart '\(key)'", obstacle)))
+            if let failure = self.context.restartFailure(key) {
+                return completion(.failure(failure))
             }
             cancel = restart()
         }
@@ -529,12 +468,26 @@ final class JobService {
                         why: "this job needs a client for its input and output",
                         next: "run it again with 'holdfast run --attach'; nothing was changed",
                         exit: .badData)))
+        case .refused(.deploying, let record):
+            completion(.failure(.deploying("cannot \(verb) '\(key)'", key, record?.fence ?? 0)))
+        case .refused(.migrating, _):
+            completion(
+                .failure(
+                    APIFailure(
+                        status: 409, summary: "cannot \(verb) '\(key)'",
+                        why:
+                            "it is a one-time job that is still running, and may be left half done",
+                        next:
+                            "wait until it ends, or interrupt it with 'holdfast stop \(shell: key)'; "
+                            + "nothing was changed", exit: .negative)))
+        case .refused(.unknownKey, let record?) where record.awaitsCreation:
+            completion(.failure(.deploying("cannot \(verb) '\(key)'", key, record.fence)))
         case .refused(.conflict, let record):
             completion(
                 .failure(
                     APIFailure(
                         status: 409, summary: "cannot \(verb) '\(key)'",
-                        why: JobUpdater.conflictText(record),
+                        why: JobRevisionStore.conflictText(record),
                         next: "run 'holdfast revisions \(shell: key)' "
                             + "to see the change", exit: .negative)))
         case .refused(.unknownKey, let record) where record?.lock == nil:

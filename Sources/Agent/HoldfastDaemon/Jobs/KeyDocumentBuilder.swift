@@ -16,6 +16,7 @@ struct KeyDocumentBuilder {
     let host: HostName
     let now: EventTime
     let candidates: [PlacementOrder.Candidate]
+    let mixedPools: Set<Key>
 
     private var status: NodeStatus { self.cache.health.status }
     private var time: WallTime { self.cache.clusterTime(at: self.now) }
@@ -31,6 +32,7 @@ struct KeyDocumentBuilder {
         self.host = hostInfo.host
         self.now = now
         self.candidates = cache.candidates(at: now)
+        self.mixedPools = cache.health.isCacheComplete ? Set(cache.mixedPools) : []
     }
 
     func describe(_ key: Key, _ record: KeyRecord?, basis: KeyDocument.Basis, withJob: Bool = true)
@@ -101,6 +103,7 @@ struct KeyDocumentBuilder {
             document.waitingFor = dependencies.isEmpty ? nil : dependencies
         }
         self.describeProgress(key, record, in: &document)
+        self.describeDeployment(key, record, in: &document)
         if state == .running, self.cache.condition(of: key, record, at: self.now) == .works {
             document.works = true
         }
@@ -170,7 +173,8 @@ struct KeyDocumentBuilder {
     private func describeProgress(_ key: Key, _ record: KeyRecord, in document: inout KeyDocument) {
         if document.phase == .stopping
             || document.phase == .starting && record.job?.spec.needsRunner == true
-            || document.waitingFor != nil && self.isDependencyInProgress(of: key, record)
+            || document.waitingFor != nil
+                && self.cache.isDependencyInProgress(of: key, record, at: self.time)
         {
             document.inProgress = true
         }
@@ -184,22 +188,6 @@ struct KeyDocumentBuilder {
         }
         if !untried.isEmpty { document.untriedHosts = untried.map(\.host.text) }
     }
-
-    /// Returns whether a chain of unmet dependencies ends at a run that follows no failure.
-    private func isDependencyInProgress(of key: Key, _ record: KeyRecord) -> Bool {
-        var (key, record) = (key, record)
-        for _ in 0..<Self.maxDependencyDepth {
-            guard let unmet = self.cache.unmetDependency(of: key, record, at: self.time),
-                !unmet.needsOperator,
-                let dependency = self.cache.keys[unmet.key]?.record, dependency.restarts == 0
-            else { return false }
-            if dependency.holder != nil { return true }
-            (key, record) = (unmet.key, dependency)
-        }
-        return false
-    }
-
-    private static let maxDependencyDepth = 32
 
     /// The hosts that accept jobs, or `nil` on a non-voter, which does not know all of them.
     private var allCandidates: [PlacementOrder.Candidate]? {
@@ -379,6 +367,7 @@ struct KeyDocumentBuilder {
     private func unheldState(
         _ key: Key, _ record: KeyRecord, _ timer: ScheduleTickDocumentBuilder?, _ nextTick: Double?
     ) -> (KeyDocument.State, String?) {
+        guard !record.awaitsCreation else { return (.pending, "not created yet") }
         guard let job = record.job else { return (.unknown, nil) }
         let cause = self.waitCause(key, record)
         let waiting: KeyDocument.State = self.waitsForTick(record) ? .scheduled : .pending
@@ -510,7 +499,8 @@ extension KeyDocument.Failure {
 extension KeyRecord {
     /// Returns whether lists and counts include this record as a job, queue or lock.
     func isListed(_ key: Key) -> Bool {
-        self.isInUse && !self.isIdleSlot && self.job?.spec.isClusterAlerts != true
+        (self.isInUse || self.awaitsCreation) && !self.isIdleSlot
+            && self.job?.spec.isClusterAlerts != true
             && (self.lock != nil || !ReservedKeyPrefixes.isAlertDelivery(key.text))
     }
 }

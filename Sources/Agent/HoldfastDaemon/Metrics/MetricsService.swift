@@ -125,6 +125,9 @@ private final class RenderedSnapshot {
     private(set) lazy var metricsWithoutJobs = {
         var snapshot = self.snapshot
         snapshot.jobMetrics = JobMetrics()
+        for index in (snapshot.status.deployments ?? []).indices {
+            snapshot.status.deployments?[index].waitingFor = nil
+        }
         return Array(snapshot.prometheusText.utf8)
     }()
     private let snapshot: MetricsSnapshot

@@ -120,6 +120,30 @@ extension MetricsSnapshot {
                 ("stopped", jobs.stopped), ("finished", jobs.finished ?? 0),
                 ("failed", jobs.failed), ("locked", jobs.locked),
             ].map { (label("state", $0.0), "\($0.1)") })
+        let deployments = (self.status.deployments ?? []).map {
+            (label("deployment", "\($0.number)"), $0)
+        }
+        metric(
+            "deployments_open", "Number of deployments that have not ended.",
+            self.status.deployments.map { [("", "\($0.count)")] } ?? [])
+        metric(
+            "deployment_info", "The state of an open deployment, and what it waits for.",
+            deployments.map {
+                let labels = [
+                    $0, label("state", $1.state.rawValue),
+                    label("waiting_for", $1.waitingFor ?? ""),
+                ]
+                return (labels.joined(separator: ","), "1")
+            })
+        metric(
+            "deployment_jobs", "Number of jobs that an open deployment changes or watches.",
+            deployments.map { ($0, "\($1.jobs)") })
+        metric(
+            "deployment_jobs_done", "Number of jobs of an open deployment whose outcome is known.",
+            deployments.map { ($0, "\($1.done)") })
+        metric(
+            "pools_mixed", "Number of pools that a deployment has left on different releases.",
+            self.status.mixedPools.map { [("", "\($0.count)")] } ?? [])
         let labeledJobs = self.jobMetrics.jobs.map { (label("key", $0.key), $0) }
         func perJob(_ value: (JobMetrics.Job) -> String?) -> [(labels: String, value: String)] {
             labeledJobs.compactMap { labels, job in value(job).map { (labels, $0) } }

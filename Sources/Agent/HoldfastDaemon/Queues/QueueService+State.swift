@@ -88,31 +88,6 @@ extension QueueService {
         }
     }
 
-    /// Calls `body` if a quorum confirms that all tasks of a queue are done, so that it can be deleted.
-    func requireNoUnfinishedTasks(
-        in queue: Key, tries: Int = 5, _ onFailure: @escaping (APIFailure) -> Void,
-        _ body: @escaping () -> Void
-    ) {
-        let summary = "cannot delete queue '\(queue)'"
-        self.context.requireCompleteCache(summary, reading: .tasks(of: queue), onFailure: onFailure)
-        {
-            self.verifier.verify(queue) { outcome in
-                let isDone = self.node.cache.tasks[queue]?.isDone != false
-                switch outcome {
-                case .noQuorum: onFailure(self.context.failure(summary, .noQuorum))
-                case .current where isDone: body()
-                case .changed where isDone && tries > 1:
-                    self.requireNoUnfinishedTasks(in: queue, tries: tries - 1, onFailure, body)
-                case .current, .changed:
-                    onFailure(
-                        APIFailure(
-                            status: 409, summary: summary, why: "the queue has unfinished tasks",
-                            next: "see 'holdfast queue list \(shell: queue)'", exit: .negative))
-                }
-            }
-        }
-    }
-
     /// Replies with a task once its state is final or it is blocked, or after `wait`.
     func task(
         _ id: Key, of queue: Key, in states: Set<TaskDocument.State>, wait: Duration?,

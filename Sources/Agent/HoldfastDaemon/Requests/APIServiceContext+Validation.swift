@@ -22,20 +22,33 @@ extension APIServiceContext {
                     next: "choose another job name; nothing was changed", exit: .badData)
             }
         }
-        return self.portConflict(of: jobs) ?? self.addressConflict(of: jobs)
+        guard jobs.contains(where: { $1.port != nil || $1.placement.address != nil }) else {
+            return self.sequenceKindConflict(in: jobs)
+        }
+        // What an open deployment has staged is as good as taken.
+        let (cache, keys) = (self.node.cache, Set(jobs.map(\.0)))
+        let staged = cache.deployments.rows.filter(\.isOpen)
+            .flatMap { cache.index.marks[$0.number]?.all ?? [] }.filter { !keys.contains($0) }
+            .compactMap { key in cache.keys[key]?.record.mark?.target?.spec.map { (key, $0) } }
+        return self.portConflict(of: jobs, staged) ?? self.addressConflict(of: jobs, staged)
             ?? self.sequenceKindConflict(in: jobs)
     }
 
     /// Returns an error if a job cannot have its floating address in this cluster.
     ///
     /// Two concurrent requests can both pass, and the reservation then lets only one job run (C31).
-    private func addressConflict(of jobs: [(Key, JobSpec)]) -> APIFailure? {
+    private func addressConflict(of jobs: [(Key, JobSpec)], _ staged: [(Key, JobSpec)])
+        -> APIFailure?
+    {
         let wanted = jobs.compactMap { key, job in job.placement.address.map { (key, $0) } }
         guard !wanted.isEmpty else { return nil }
         let (cache, keys) = (self.node.cache, Set(jobs.map(\.0)))
         var owners = Dictionary(
             cache.addresses.filter { !keys.contains($0.key) }.map { ($1.bytes, $0) }
         ) { $1 }
+        for (key, job) in staged {
+            if let address = job.placement.address { owners[address.bytes] = key }
+        }
         for (key, address) in wanted {
             var (why, next) = ("", "choose another address")
             if let term = cache.configuration?.leaseDuration, term < Limits.addressLeaseDuration {
@@ -92,12 +105,16 @@ extension APIServiceContext {
         return nil
     }
 
-    private func portConflict(of jobs: [(Key, JobSpec)]) -> APIFailure? {
+    private func portConflict(of jobs: [(Key, JobSpec)], _ staged: [(Key, JobSpec)]) -> APIFailure?
+    {
         guard jobs.contains(where: { $0.1.port != nil }) else { return nil }
         let keys = Set(jobs.map(\.0))
         var owners: [ByteEqualString: Key] = [:]
         for (key, published) in self.node.cache.ports where !keys.contains(key) {
             for name in published.port.reservedNames { owners[ByteEqualString(name)] = key }
+        }
+        for (key, job) in staged {
+            for name in job.port?.reservedNames ?? [] { owners[ByteEqualString(name)] = key }
         }
         for (key, name) in jobs.flatMap({ key, job in
             (job.port?.reservedNames ?? []).map { (key, $0) }

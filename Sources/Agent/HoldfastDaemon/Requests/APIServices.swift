@@ -7,6 +7,7 @@ import HoldfastServer
 /// Confined to the API loop. It lives as long as the process.
 package final class APIServices {
     let jobs: JobService
+    let deployments: DeploymentService
     let control: RunControlService
     let attach: AttachService
     let locks: LockService
@@ -37,6 +38,7 @@ package final class APIServices {
         let context = APIServiceContext(node: node, hostInfo: hostInfo)
         let waiters = KeyStateWaiters(context)
         self.jobs = JobService(context, waiters, relay)
+        self.deployments = DeploymentService(context)
         self.control = RunControlService(context)
         self.attach = AttachService(context)
         self.locks = LockService(context, waiters)
@@ -55,7 +57,8 @@ package final class APIServices {
     /// `policy` decides which users and groups an operator may choose for a job.
     func makeRouter(policy: HostJobLaunchPolicy, prerequisites: PrerequisiteService) -> Router {
         let router = Router(AnyEndpoint.all)
-        self.jobs.register(with: router, self.admission, self.queues, policy: policy)
+        self.jobs.register(with: router, self.admission, policy: policy)
+        self.deployments.register(with: router, self.admission, policy: policy)
         self.control.register(with: router)
         self.attach.register(with: router)
         self.locks.register(with: router, self.admission)

@@ -276,7 +276,8 @@ final class ScheduleService {
             APIFailure(
                 status: 409, summary: summary, why: "the job has no held tick",
                 next: "see 'holdfast history \(shell: key)'", exit: .negative)
-        case .held, .declared, .locked, .otherPermits, .queueFull, .tooLarge, .conflict:
+        case .held, .declared, .locked, .otherPermits, .queueFull, .tooLarge, .conflict, .deploying,
+            .migrating:
             self.context.failure(summary, response)
         }
     }

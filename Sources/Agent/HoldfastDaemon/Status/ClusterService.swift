@@ -203,6 +203,17 @@ final class ClusterService {
             summary: StatusFormatter.summary(
                 status, jobs, problems: problems, isLocalOnly: isLocalOnly))
         document.problems = problems
+        if cache.health.isCacheComplete {
+            let pools = builder.mixedPools.sorted()
+            document.deployments = cache.deployments.rows.filter(\.isOpen).map(
+                DeploymentDocument.init)
+            document.mixedPools = pools.map(\.text)
+            document.warnings +=
+                cache.failedDeployments(at: time).filter { !$0.isOpen }.suffix(
+                    Self.maxFailureWarnings
+                ).map(\.summary)
+                + pools.prefix(Self.maxFailureWarnings).map(ClusterCache.warning(aboutMixedPool:))
+        }
         if cache.isWitness(self.hostInfo.host) { document.summary += "; this host is a witness" }
         if status.quorum.isAvailable, isLocalOnly,
             needsAllJobs || status.configuration?.voter(self.hostInfo.host) != nil

@@ -31,7 +31,10 @@ extension DashboardPage {
             + status.missing.map { Self.finding(.bad, "host", $0.text, subject: $0.host) }
             + shown.map(self.finding) + warnings
         let attention: TemplateFields = [
-            "findings": findings,
+            "findings": findings
+                + (status.deployments ?? []).prefix(Self.overviewRowCount).map {
+                    Self.finding(.info, "deployment", $0.summary)
+                },
             "moreFailed": failed.count > Self.overviewRowCount ? failed.count : 0,
         ]
         let queues = JobSummary.filter(self.cluster.queues, by: DashboardURL(""))

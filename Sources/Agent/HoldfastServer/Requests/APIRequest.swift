@@ -94,6 +94,22 @@ extension APIRequest where Response == String {
     }
 }
 
+extension APIRequest {
+    /// Runs a check that may block on another thread, and then calls `perform` or sends its error.
+    package func inBackground(
+        _ check: @escaping @Sendable () throws -> Void, then perform: @escaping () -> Void
+    ) {
+        self.server.decodingPool.runIfActive(eventLoop: self.server.loop, check).assumeIsolated()
+            .whenComplete { result in
+                if case .failure(let error) = result {
+                    self.fail(.wrapping(error))
+                } else {
+                    perform()
+                }
+            }
+    }
+}
+
 extension APIRequest where Body: Decodable & Sendable {
     /// The maximum size of a body that is decoded on the server's event loop.
     private static var inlineBodyBytes: Int { 16 * 1024 }

@@ -3,69 +3,83 @@ internal import HoldfastCore
 internal import HoldfastJSON
 
 extension HoldfastClient {
-    /// Creates or updates jobs, and restarts those whose definition has changed.
+    /// Starts a deployment that creates or updates jobs, and restarts those whose definition has changed.
     ///
     ///     let job = try JobDocument(json: #"{"shell": "backup", "schedule": {"every": "1h"}}"#)
-    ///     try await holdfast.apply([.init(key: "backup", job: job)])
+    ///     let result = try await holdfast.apply([.init(key: "backup", job: job)])
+    ///     let outcome = try await holdfast.deployment(result.deployment.number, wait: .seconds(600))
     ///
-    /// A long list is split into several requests. The failure of a later request is reported in
-    /// the results of its jobs and of all jobs that were not attempted.
+    /// The call returns once every change that waits for nothing has been made. The cluster then continues by
+    /// itself: it waits for migrations, and changes the instances of a pool one at a time.
     ///
-    /// - Parameter jobs: The definitions, each of which can have every field of a jobs file.
-    /// - Returns: The outcome of each job, in the order of `jobs`.
+    /// - Parameters:
+    ///   - jobs: The definitions, each of which can have every field of a jobs file.
+    ///   - prune: The jobs to delete after all changes have succeeded.
+    ///   - options: How the deployment proceeds.
+    /// - Returns: The deployment, and its planned effect on each job in the order of `jobs` and `prune`.
     /// - Throws: ``HoldfastError/Code/invalidRequest`` if a definition is invalid;
-    ///   ``HoldfastError/Code/conflict`` if a key, port or socket is in use;
-    ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
-    public func apply(_ jobs: [ApplyRequest.Job]) async throws(HoldfastError) -> ApplyResult {
-        try await self.apply(jobs) { _ in }
+    ///   ``HoldfastError/Code/conflict`` if a key, port or socket is in use, or a job has another revision;
+    ///   ``HoldfastError/Code/unavailable`` if there is no quorum. No job changes unless the outcome is unknown.
+    public func apply(
+        _ jobs: [ApplyRequest.Job], prune: [ApplyRequest.Deletion] = [],
+        options: DeploymentOptions = DeploymentOptions()
+    ) async throws(HoldfastError) -> ApplyResult {
+        try await self.apply(jobs, prune: prune, options: options) { _ in }
     }
 
-    /// Applies jobs, and passes the number of finished jobs to `progress` between two requests.
-    package func apply(_ jobs: [ApplyRequest.Job], progress: @Sendable (Int) -> Void)
-        async throws(HoldfastError) -> ApplyResult
-    {
-        var rows: [ApplyResult.JobResult] = []
-        var remaining = jobs[...]
-        repeat {
-            if !rows.isEmpty { progress(rows.count) }
-            var batch = remaining.prefix(0)
-            do {
-                rows += try await self.call(Self.request(forPrefixOf: &remaining, &batch)).results
-            } catch {
-                guard !rows.isEmpty else { throw error }
-                let isUnknown = error.outcome == .unknown || error.code == .busy
-                rows += batch.map {
-                    .init(key: $0.key, outcome: isUnknown ? .unknown : .failed, error: error.cause)
-                }
-                rows += remaining.map {
-                    .init(
-                        key: $0.key, outcome: .failed,
-                        error: "not attempted because of an earlier error")
-                }
-                break
-            }
-        } while !remaining.isEmpty
-        return ApplyResult(results: rows)
-    }
-
-    /// Moves the longest prefix of `jobs` that fits in one request to `batch`, and encodes it.
-    ///
-    /// The batch includes the first job even if that job exceeds the size limit.
-    private static func request(
-        forPrefixOf jobs: inout ArraySlice<ApplyRequest.Job>,
-        _ batch: inout ArraySlice<ApplyRequest.Job>
-    ) throws(JSONError) -> EndpointRequest<ApplyResult> {
-        var (bytes, count) = (Array(#"{"jobs":["#.utf8), 0)
-        for job in jobs.prefix(Limits.jobsPerCall) {
-            let text = try JSON.encode(job)
-            guard count == 0 || bytes.count + text.count + 3 <= ApplyRequest.byteLimit else {
-                break
-            }
-            if count > 0 { bytes.append(UInt8(ascii: ",")) }
-            bytes += text
-            count += 1
+    /// Starts a deployment, and passes the number of jobs sent to `progress` between two requests.
+    package func apply(
+        _ jobs: [ApplyRequest.Job], prune: [ApplyRequest.Deletion], options: DeploymentOptions,
+        progress: @Sendable (Int) -> Void
+    ) async throws(HoldfastError) -> ApplyResult {
+        var (jobs, prune) = (jobs[...], prune[...])
+        var result = try await self.call(Self.nextBatch(&jobs, &prune, options, of: nil))
+        while !jobs.isEmpty || !prune.isEmpty {
+            progress(result.results.count)
+            let number = result.deployment.number
+            let next = try await self.call(Self.nextBatch(&jobs, &prune, nil, of: number))
+            result.deployment = next.deployment
+            result.results += next.results
         }
-        (batch, jobs) = (jobs.prefix(count), jobs.dropFirst(count))
-        return EndpointRequest(.applyJobs, bytes: bytes + Array("]}".utf8))
+        return result
+    }
+
+    /// Returns the progress of a deployment, after waiting at most `wait` for its end.
+    ///
+    /// - Throws: ``HoldfastError/Code/notFound`` if there is no such deployment among the last 128;
+    ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
+    public func deployment(_ number: UInt64, wait: Duration? = nil) async throws(HoldfastError)
+        -> DeploymentDocument
+    {
+        try await self.call(EndpointRequest(.getDeployment, "\(number)").with(.wait, wait))
+    }
+
+    /// Removes as many jobs as fit in one request, and at least one, and encodes that request.
+    private static func nextBatch(
+        _ jobs: inout ArraySlice<ApplyRequest.Job>,
+        _ prune: inout ArraySlice<ApplyRequest.Deletion>,
+        _ options: DeploymentOptions?, of deployment: UInt64?
+    ) throws(JSONError) -> EndpointRequest<ApplyResult> {
+        var bytes = Array(#"{"jobs":["#.utf8)
+        func append<Item: Encodable>(_ items: inout ArraySlice<Item>) throws(JSONError) {
+            var count = 0
+            for item in items.prefix(Limits.jobsPerCall) {
+                let text = try JSON.encode(item)
+                // The rest of the limit is for the other fields.
+                guard bytes.count < 32 || bytes.count + text.count + 512 <= ApplyRequest.byteLimit
+                else { break }
+                if count > 0 { bytes.append(UInt8(ascii: ",")) }
+                bytes += text
+                count += 1
+            }
+            items = items.dropFirst(count)
+        }
+        try append(&jobs)
+        bytes += #"],"prune":["#.utf8
+        if jobs.isEmpty { try append(&prune) }
+        bytes += #"],"more":\#(!jobs.isEmpty || !prune.isEmpty)"#.utf8
+        if let options { bytes += Array(#","options":"#.utf8) + (try JSON.encode(options)) }
+        if let deployment { bytes += #","deployment":\#(deployment)"#.utf8 }
+        return EndpointRequest(.applyJobs, bytes: bytes + [UInt8(ascii: "}")])
     }
 }

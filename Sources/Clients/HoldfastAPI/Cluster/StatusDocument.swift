@@ -229,6 +229,16 @@ public struct StatusDocument: Codable, Hashable, Sendable {
     public var problems: [ClusterProblemDocument] = []
     /// Human-readable descriptions of conditions that deserve attention.
     public var warnings: [String]
+    /// The open deployments, oldest first.
+    ///
+    /// It is absent if the responding host has not loaded all jobs.
+    public var deployments: [DeploymentDocument]?
+    /// The templates whose instances a deployment has left on different releases.
+    ///
+    /// Each has a warning.
+    ///
+    /// It is absent if the responding host has not loaded all jobs.
+    public var mixedPools: [String]?
     /// The ports of jobs on which hosts cannot listen, at most 10 for each host.
     ///
     /// It is absent if there are none. A non-voter knows only its own.
@@ -274,7 +284,8 @@ public struct StatusDocument: Codable, Hashable, Sendable {
         case voterState = "voter_state"
         case session
         case containment, users, warnings, jobs, loop, summary, problems, address, replica
-        case prerequisites, engine, loading
+        case prerequisites, engine, loading, deployments
+        case mixedPools = "mixed_pools"
         case portErrors = "port_errors"
         case configurationFile = "configuration_file"
         case guardPrivileges = "guard"

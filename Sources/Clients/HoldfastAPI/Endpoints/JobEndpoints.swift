@@ -3,7 +3,8 @@ package import HoldfastCore
 /// The endpoints for jobs and their output.
 extension AnyEndpoint {
     static let jobs: [AnyEndpoint] = [
-        listKeys, getKey, deleteJob, listRuns, listRevisions, applyJobs, deleteJobs, startJob,
+        listKeys, getKey, deleteJob, listRuns, listRevisions, applyJobs, undoJobs, restartJobs,
+        getDeployment, listDeploymentJobs, deleteJobs, startJob,
         stopJob, restartJob, moveJob, reloadJob, signalJob, freezeJob, thawJob, runJob, logParts,
         logText, attachToRun,
     ]
@@ -42,9 +43,34 @@ extension AnyEndpoint {
 
     package static let applyJobs = Endpoint(
         .put, "/v1/jobs", permission: .write,
-        summary: "Apply job definitions. Unchanged jobs are not restarted.",
+        summary: "Start a deployment of job definitions. Unchanged jobs are not restarted, and the "
+            + "instances of a pool change one at a time.",
         body: .json(ApplyRequest.self, maxBytes: ApplyRequest.byteLimit),
         response: .json(ApplyResult.self), extraTime: bulkTime, clientTimeout: .seconds(300))
+
+    package static let undoJobs = Endpoint(
+        .post, "/v1/undo", permission: .write,
+        summary: "Start a deployment that takes the last release of some jobs back.",
+        body: .json(UndoRequest.self, maxBytes: 4 * 1024 * 1024),
+        response: .json(ApplyResult.self), extraTime: bulkTime, clientTimeout: .seconds(300))
+
+    package static let restartJobs = Endpoint(
+        .post, "/v1/restart", permission: .write,
+        summary:
+            "Start a deployment that restarts jobs, and the instances of a pool one at a time.",
+        body: .json(RestartRequest.self, maxBytes: 4 * 1024 * 1024),
+        response: .json(ApplyResult.self), extraTime: bulkTime, clientTimeout: .seconds(300))
+
+    package static let getDeployment = Endpoint(
+        .get, "/v1/deployments/{deployment}", permission: .read,
+        summary: "Get the progress of a deployment. A wait ends when the deployment does.",
+        parameters: [.deployment, .wait], response: .json(DeploymentDocument.self))
+
+    package static let listDeploymentJobs = Endpoint(
+        .get, "/v1/deployments/{deployment}/jobs", permission: .read,
+        summary: "List the jobs that a deployment changes or watches, sorted by key.",
+        parameters: [.deployment, .prefix, .after, .limit], response: .pages(DeploymentJobList.self)
+    )
 
     package static let deleteJobs = Endpoint(
         .post, "/v1/delete", permission: .write, summary: "Delete several jobs.",
@@ -128,6 +154,15 @@ extension AnyParameter {
 
     package static let keyStates: Parameter<Set<KeyDocument.State>> = states(
         "Only keys in one of these states.")
+    package static let deployment: Parameter<UInt64> = path(
+        "deployment", "The number of the deployment.", noun: "deployment",
+        hint: "pass the number that the agent has returned"
+    ) { text throws(InvalidName) in
+        guard let number = UInt64(text) else {
+            throw InvalidName(text: text, reason: "it is not a number")
+        }
+        return number
+    }
     package static let onlyDependents = flag("dependents", "List only jobs that have `depends_on`.")
     package static let omitDefinitions = flag("brief", "Omit the job definitions.")
     package static let start = flag("start", "Start the job first if it is an on-demand job.")

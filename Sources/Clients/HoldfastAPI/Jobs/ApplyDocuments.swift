@@ -1,7 +1,6 @@
 internal import HoldfastJSON
 
-/// The body of `PUT /v1/jobs`, which contains the job definitions of one file in their original
-/// order.
+/// The body of `PUT /v1/jobs`, which starts a deployment or adds a batch of jobs to one.
 public struct ApplyRequest: Codable, Sendable {
     package static let byteLimit = 8 * 1024 * 1024
 
@@ -15,14 +14,10 @@ public struct ApplyRequest: Codable, Sendable {
         ///
         /// If it is absent, the job keeps its set. A change of the set does not restart the job.
         public var set: String?
-        /// The revision that the job must have for the change to be made.
+        /// The revision that the job must have, or else the whole deployment is refused.
         ///
-        /// 0 means that the job must not have been applied. The outcome is `failed` otherwise.
+        /// 0 means that the job must not have been applied.
         public var ifRevision: UInt64?
-        /// Whether the job gets only an operator's rights, even if an administrator applies it.
-        ///
-        /// Set it to restore a revision that has `by_operator`.
-        public var asOperator: Bool?
 
         /// Creates an element of a request.
         public init(key: String, job: JobDocument, set: String? = nil, ifRevision: UInt64? = nil) {
@@ -35,91 +30,169 @@ public struct ApplyRequest: Codable, Sendable {
         enum CodingKeys: String, TypoSuggestingCodingKey {
             case key, job, set
             case ifRevision = "if_revision"
-            case asOperator = "as_operator"
+        }
+    }
+
+    /// A job that is deleted once all other changes have succeeded.
+    ///
+    /// A queue with unfinished tasks is kept, and so is a job that another one depends on.
+    public struct Deletion: Codable, Sendable {
+        /// The key of the job.
+        public var key: String
+        /// The revision that the job must have if it exists, or else the whole deployment is refused.
+        public var ifRevision: UInt64?
+
+        /// Creates an element of a request.
+        public init(key: String, ifRevision: UInt64? = nil) {
+            (self.key, self.ifRevision) = (key, ifRevision)
+        }
+
+        enum CodingKeys: String, TypoSuggestingCodingKey {
+            case key
+            case ifRevision = "if_revision"
         }
     }
 
     /// The jobs to create or change, 0 to 10,000 elements.
     public var jobs: [Job]
+    /// The jobs to delete, 0 to 10,000 elements.
+    public var prune: [Deletion]?
+    /// How the deployment proceeds.
+    ///
+    /// Only the first batch can set it.
+    public var options: DeploymentOptions?
+    /// The number of the deployment that an earlier batch has opened.
+    public var deployment: UInt64?
+    /// Whether another batch follows within 60 seconds.
+    ///
+    /// No job changes before the last one.
+    public var more: Bool?
 
     /// Creates a request that creates or changes `jobs`.
-    public init(jobs: [Job]) {
-        self.jobs = jobs
+    public init(jobs: [Job], options: DeploymentOptions? = nil) {
+        (self.jobs, self.options) = (jobs, options)
     }
 
     enum CodingKeys: String, TypoSuggestingCodingKey {
-        case jobs
+        case jobs, prune, options, deployment, more
     }
 }
 
-/// The response to `PUT /v1/jobs`, with one result per job in the order of the request.
-public struct ApplyResult: Codable, Hashable, Sendable {
-    /// The effect of applying one job definition.
+/// The body of `POST /v1/undo`.
+package struct UndoRequest: Codable, Sendable {
+    /// The keys of the jobs, 1 to 10,000 elements.
+    ///
+    /// An instance takes its release back in its whole pool.
+    package var keys: [String]
+    /// The revision to restore instead of the previous release.
+    ///
+    /// It requires exactly one key.
+    package var revision: UInt64?
+    /// How the deployment proceeds.
+    package var options: DeploymentOptions?
+
+    package init(keys: [String], revision: UInt64? = nil, options: DeploymentOptions? = nil) {
+        (self.keys, self.revision, self.options) = (keys, revision, options)
+    }
+
+    enum CodingKeys: String, TypoSuggestingCodingKey {
+        case keys, revision, options
+    }
+}
+
+/// The body of `POST /v1/restart`.
+package struct RestartRequest: Codable, Sendable {
+    /// The keys of the jobs, 1 to 10,000 elements.
+    package var keys: [String]
+    /// How the deployment proceeds.
+    package var options: DeploymentOptions?
+
+    package init(keys: [String], options: DeploymentOptions? = nil) {
+        (self.keys, self.options) = (keys, options)
+    }
+
+    enum CodingKeys: String, TypoSuggestingCodingKey {
+        case keys, options
+    }
+}
+
+/// The response to a request that starts a deployment.
+///
+/// It is sent once every change that waits for nothing has been made.
+public struct ApplyResult: Codable, Sendable {
+    /// The effect of a deployment on one job.
     public enum Outcome: String, Codable, Hashable, Sendable, CaseIterable {
-        /// The job did not exist and was created.
+        /// The job did not exist before.
         case created
-        /// The job's definition was replaced.
+        /// The job gets another definition.
         case changed
-        /// The job already had this definition.
+        /// The job already has this definition, or is not deleted.
         case unchanged
-        /// The definition was not applied, and `error` gives the reason.
-        case failed
-        /// The job keeps its definition, because the job in `waiting_for` has yet to succeed.
+        /// The job gets a new run.
+        case restarted
+        /// The job is deleted.
+        case deleted
+        /// The change has not been made. It never will be if the deployment has ended.
         case deferred
-        /// No quorum confirmed the change in time, so it may still take effect.
+        /// An outcome that a later version has added.
         case unknown
     }
 
-    /// The result of applying one job definition.
-    public struct JobResult: Codable, Hashable, Sendable {
+    /// The part of a deployment that concerns one job.
+    public struct JobResult: Codable, Sendable {
         /// The key of the job.
         public var key: String
-        /// The effect of the request on the job.
+        /// The planned effect in the response to a request, and the effect so far in a list of jobs.
         public var outcome: Outcome
-        /// The reason for the outcome `failed`, `deferred` or `unknown`.
+        /// Why the change is not made, or was not reverted.
         public var error: String?
-        /// The job that must succeed before this definition is applied again.
-        public var waitingFor: String?
-        /// Whether the job is running or will start automatically.
+        /// Whether the job has worked after the change.
         ///
-        /// It is set only if the client waited for the job.
+        /// It is absent until that is known.
         public var runs: Bool?
-        /// A human-readable description of the job's state after the change.
+        /// A remark that completes a sentence about the job.
         public var note: String?
-        /// The job's revision after the change.
+        /// The job's revision, if it has its target.
         public var revision: UInt64?
-        /// The set to which the job belonged, if the request moved it to another one.
+        /// The earlier revision that a rollback restores.
+        public var restoredRevision: UInt64?
+        /// The set that the job leaves.
         public var previousSet: String?
-        /// Whether the job was reverted or deleted after its rollout had failed.
+        /// Whether the change was taken back.
         ///
-        /// It is set only by `holdfast apply --auto-revert`.
+        /// It is present only if the deployment has begun a revert.
         public var reverted: Bool?
+        /// The last new run that has failed.
+        ///
+        /// If `runs` is `true`, another host has succeeded.
+        public var failedRun: RunDocument?
+        /// The present status of the job, without its definition.
+        ///
+        /// It is present only in a list of jobs.
+        public var status: KeyDocument?
 
-        /// Whether the request created the job or changed its definition.
+        /// Whether the job is created or gets another definition.
         public var isModified: Bool { self.outcome == .created || self.outcome == .changed }
 
-        package init(key: String, outcome: Outcome, error: String? = nil) {
-            self.key = key
-            self.outcome = outcome
-            self.error = error
-        }
+        package init(key: String, outcome: Outcome) { (self.key, self.outcome) = (key, outcome) }
 
         enum CodingKeys: String, CodingKey {
-            case key, outcome, error, runs, note, revision, reverted
+            case key, outcome, error, runs, note, revision, reverted, status
+            case restoredRevision = "restored_revision"
             case previousSet = "previous_set"
-            case waitingFor = "waiting_for"
+            case failedRun = "failed_run"
         }
     }
 
+    /// The deployment, which continues without the client.
+    public var deployment: DeploymentDocument
     /// The result for each job, in the order of the request.
-    public var results: [JobResult]
-    /// The keys of the jobs that were deleted because the files no longer declare them.
     ///
-    /// It is set only by `holdfast apply`, after a successful rollout with `--prune` or with fewer `instances`.
-    public var pruned: [String]?
+    /// The jobs to prune come last.
+    public var results: [JobResult]
 
-    package init(results: [JobResult]) {
-        self.results = results
+    package init(deployment: DeploymentDocument, results: [JobResult]) {
+        (self.deployment, self.results) = (deployment, results)
     }
 }
 

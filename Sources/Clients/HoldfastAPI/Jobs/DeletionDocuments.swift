@@ -8,14 +8,9 @@ package struct BulkJobDeletionRequest: Codable, Hashable, Sendable {
     ///
     /// If it is absent, the jobs are deleted whatever their revisions are.
     package var ifRevisions: [UInt64]?
-    /// Whether a queue is deleted only if a quorum confirms that all of its tasks are done.
-    ///
-    /// It requires `if_revisions`.
-    package var ifIdle: Bool?
 
     /// Creates a request that deletes the jobs with these keys.
-    package init(keys: [String], ifRevisions: [UInt64]? = nil, ifIdle: Bool? = nil) {
-        self.ifIdle = ifIdle
+    package init(keys: [String], ifRevisions: [UInt64]? = nil) {
         self.keys = keys
         self.ifRevisions = ifRevisions
     }
@@ -23,7 +18,6 @@ package struct BulkJobDeletionRequest: Codable, Hashable, Sendable {
     enum CodingKeys: String, TypoSuggestingCodingKey {
         case keys
         case ifRevisions = "if_revisions"
-        case ifIdle = "if_idle"
     }
 }
 

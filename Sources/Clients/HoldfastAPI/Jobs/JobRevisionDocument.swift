@@ -1,8 +1,8 @@
+package import HoldfastCore
+
 /// The revisions of a job.
 public struct JobRevisionList: Codable, Sendable {
     /// The current revision and the earlier ones, newest first.
-    ///
-    /// No two of them have the same definition.
     public var revisions: [JobRevisionDocument]
 
     package init(revisions: [JobRevisionDocument]) { self.revisions = revisions }
@@ -32,7 +32,7 @@ public struct JobRevisionDocument: Codable, Sendable {
     public var set: String?
     /// The definition.
     ///
-    /// It is absent if it was too large to keep.
+    /// It is absent if only a newer version of Holdfast can read it.
     public var job: JobDocument?
     /// `true` if an operator declared the definition; otherwise absent.
     public var byOperator: Bool?
@@ -62,4 +62,19 @@ extension JobRevisionDocument.Status {
     ///
     /// - Throws: `DecodingError` if the value is not a string.
     public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .untested) }
+}
+
+extension APIFailure {
+    /// Returns the error for a revision whose definition is not available.
+    ///
+    /// `isKnown` is whether the job's list of revisions has the number.
+    package static func unknownRevision(_ number: UInt64, of key: Key, isKnown: Bool) -> APIFailure
+    {
+        APIFailure(
+            status: 404, summary: "cannot find revision \(number) of '\(key)'",
+            why: isKnown
+                ? "only a newer version of Holdfast can read its definition"
+                : "it does not exist, or is too old",
+            next: "run 'holdfast revisions \(shell: key)' to list the revisions", exit: .unknownKey)
+    }
 }

@@ -151,6 +151,16 @@ public struct KeyDocument: Codable, Sendable {
         package var isInProgress: Bool { self.state == .waiting || self.state == .moving }
     }
 
+    /// The part that a deployment has in the state of a job.
+    public struct Deployment: Codable, Hashable, Sendable {
+        /// The number of the deployment.
+        public var number: UInt64
+        /// A human-readable description of what it means for the job.
+        public var text: String
+
+        package init(number: UInt64, text: String) { (self.number, self.text) = (number, text) }
+    }
+
     /// The name of the job, lock or queue.
     public var key: String
     /// The state to show and to filter by: `failed` if there is a `failure`, and otherwise `phase`.
@@ -215,6 +225,8 @@ public struct KeyDocument: Codable, Sendable {
     ///
     /// It is present if `pid` is the process of a job.
     public var ready: Bool?
+    /// The deployment that is changing or watching the job, or has left its pool mixed.
+    public var deployment: Deployment?
     /// Set if the responding host has seen the service's present run ready for five seconds.
     public var works: Bool?
     /// The number of seconds that a run has to become ready.
@@ -320,7 +332,7 @@ public struct KeyDocument: Codable, Sendable {
         case blockedBy = "blocked_by"
         case inProgress = "in_progress"
         case untriedHosts = "untried_hosts"
-        case warning, move
+        case warning, move, deployment
         case lock, withheld
     }
 }

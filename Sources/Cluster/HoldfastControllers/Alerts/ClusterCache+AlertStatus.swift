@@ -78,12 +78,21 @@ extension ClusterCache {
         (problems[outageKey], reasons[outageKey]) = (
             outage?.text, "the external store is available"
         )
+        let deploymentKey = ClusterAlerts.Problem.deploymentFailed.key(of: self.host)
+        let deployment = self.failedDeployments(at: time).filter { !$0.isOpen }.max {
+            $0.updatedAt < $1.updatedAt
+        }
+        (problems[deploymentKey], reasons[deploymentKey]) = (
+            deployment?.summary, "the failed deployment was replaced, or is an hour old"
+        )
         return self.alerts.clusterKeys.union(problems.keys).sorted().map { key in
             let alert = problems[key].map { KeyAlert(.waiting, token: 0, host: nil, $0) }
             var status = self.status(of: key, spec, alert, isHealthy: alert == nil)
             if let reason = reasons[key] { status.recoveryReason = reason }
             if key == outageKey { status.eventEnd = outage?.end }
-            if alert == nil, status.state?.isOver == false, key != tolerance, key != outageKey,
+            if key == deploymentKey { status.eventEnd = deployment?.updatedAt }
+            if alert == nil, status.state?.isOver == false,
+                ![tolerance, outageKey, deploymentKey].contains(key),
                 let host = key.text.split(separator: "/", maxSplits: 2).last,
                 !self.hosts.contains(where: { $0.text == host })
             {

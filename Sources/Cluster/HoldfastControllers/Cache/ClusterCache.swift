@@ -37,6 +37,8 @@ package struct ClusterCache: Sendable {
     /// The task index of each queue that has tasks, even if the queue is no longer declared.
     package private(set) var tasks: [Key: TaskIndex] = [:]
     package private(set) var alerts = AlertRecords()
+    package private(set) var deployments = DeploymentLedger(in: nil)
+    package private(set) var index = DeploymentIndex()
     package var health: NodeHealth
     /// When the connection to each peer last closed.
     package var disconnections: [HostName: EventTime] = [:]
@@ -76,6 +78,7 @@ package struct ClusterCache: Sendable {
             if !self.unreadable.isEmpty { self.unreadable.remove(.key(key)) }
             let cached = self.keys.updateValue(now, forKey: key)
             if cached == nil { self.keyOrder.add(key) }
+            self.index.update(key, from: cached?.record, to: now.record)
             // A new status text must not restart the time for which a run has been ready.
             if let cached, cached.record.hasSameRunState(as: now.record) {
                 self.keys[key] = Learner.Chosen(
@@ -102,6 +105,7 @@ package struct ClusterCache: Sendable {
             let cached = self.entries.updateValue(now, for: entry)
             self.updateTaskIndex(entry, before: cached?.record, now.record)
             self.alerts.update(entry, now.record)
+            if entry.bucket == .deployments { self.deployments = DeploymentLedger(in: now.record) }
             guard let cached, before?.token == now.record.token else { return }
             // A value that was rewritten unchanged keeps the time at which it was first learned,
             // because its time to live keeps running (C5).
@@ -155,8 +159,10 @@ package struct ClusterCache: Sendable {
                 let removed = self.entries.updateValue(nil, for: entry)
                 self.updateTaskIndex(entry, before: removed?.record, nil)
                 self.alerts.update(entry, nil)
+                if entry.bucket == .deployments { self.deployments = DeploymentLedger(in: nil) }
             } else if let key = register.jobKey {
                 if self.keys[key]?.record.isEmpty == true { self.keyTombstoneCount -= 1 }
+                self.index.update(key, from: self.keys[key]?.record, to: nil)
                 (self.keys[key], self.ports[key], self.addresses[key]) = (nil, nil, nil)
                 self.queueKeys.remove(key)
                 self.numberedKeys.remove(key)

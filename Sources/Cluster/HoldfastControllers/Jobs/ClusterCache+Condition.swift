@@ -5,13 +5,13 @@ import HoldfastSessions
 
 extension ClusterCache {
     /// Returns whether a service works, as far as this host has seen.
-    package func condition(of key: Key, _ record: KeyRecord, at now: EventTime) -> ServiceCondition
-    {
-        let age = self.keys[key].flatMap {
-            $0.record.token == record.token ? now.clocks.voterElapsed(since: $0.learnedAt) : nil
-        }
+    package func condition(
+        of key: Key, _ record: KeyRecord, minimum: Duration = ServiceCondition.minimumHealthyTime,
+        at now: EventTime
+    ) -> ServiceCondition {
+        let age = self.age(of: key, record, at: now)
         let isReachable = record.holder.map { self.isAlive($0.session, at: now) } ?? true
-        return record.condition(age: age ?? .zero, isReachable: isReachable) {
+        return record.condition(age: age, minimum: minimum, isReachable: isReachable) {
             guard let spec = record.job?.spec else { return false }
             return !self.restartObstacles(of: key, spec, findsCycles: false).contains(
                 where: \.needsOperator)
@@ -19,6 +19,18 @@ extension ClusterCache {
                     PlacementOrder.isEligible($0, spec.placement)
                 }
         }
+    }
+
+    /// Returns how long the present run has been ready, or `nil` if it is not or its host is unreachable.
+    func readyTime(of key: Key, _ record: KeyRecord, at now: EventTime) -> Duration? {
+        guard record.isServing, let holder = record.holder, self.isAlive(holder.session, at: now)
+        else { return nil }
+        return self.age(of: key, record, at: now)
+    }
+
+    private func age(of key: Key, _ record: KeyRecord, at now: EventTime) -> Duration {
+        guard let cached = self.keys[key], cached.record.token == record.token else { return .zero }
+        return now.clocks.voterElapsed(since: cached.learnedAt)
     }
 
     private func isAlive(_ session: SessionID, at now: EventTime) -> Bool {

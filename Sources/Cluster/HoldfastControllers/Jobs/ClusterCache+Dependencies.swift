@@ -29,6 +29,20 @@ extension ClusterCache {
         self.unmetDependencies(of: key, record, at: time).first
     }
 
+    /// Returns whether a chain of unmet dependencies ends at a run that follows no failure.
+    package func isDependencyInProgress(of key: Key, _ record: KeyRecord, at time: WallTime) -> Bool
+    {
+        var (key, record) = (key, record)
+        for _ in 0..<32 {
+            guard let unmet = self.unmetDependency(of: key, record, at: time), !unmet.needsOperator,
+                let dependency = self.keys[unmet.key]?.record, dependency.restarts == 0
+            else { return false }
+            if dependency.holder != nil { return true }
+            (key, record) = (unmet.key, dependency)
+        }
+        return false
+    }
+
     /// Returns why a job could not start again if its run ended now, most serious first.
     ///
     /// A cycle counts even while all of its jobs run, because they cannot start after a common

@@ -3,18 +3,21 @@ import HoldfastNode
 import HoldfastPaxos
 import HoldfastRecords
 
-/// The one move that may stop a ready instance of a pool, as stored in the pool's internal entry.
+/// The one move or deployment that may stop a ready instance of a pool, as stored in the pool's internal entry.
 package struct PoolTurn: Codable, Equatable, Sendable {
     let instance: String
     let token: Token
+    /// The number of the move, or else 1 for the revert of a deployment and 0 for its own change.
     let move: UInt64
+    let deployment: UInt64?
 
-    package init(_ instance: Key, token: Token, move: UInt64) {
-        (self.instance, self.token, self.move) = (instance.text, token, move)
+    package init(_ instance: Key, token: Token, move: UInt64, deployment: UInt64? = nil) {
+        (self.instance, self.token) = (instance.text, token)
+        (self.move, self.deployment) = (move, deployment)
     }
 }
 
-/// Lets the instances of a template move one at a time (C32).
+/// Lets the instances of a template move or change one at a time (C32).
 ///
 /// It has at most one request in flight for each pool, and any controller can continue another's turn.
 struct PoolController: Controller {
@@ -30,6 +33,32 @@ struct PoolController: Controller {
         let condition: ServiceCondition
     }
 
+    /// A move or a change of a deployment that waits for the turn.
+    private struct Waiter {
+        let key: Key
+        let record: KeyRecord
+        let turn: PoolTurn
+        /// The move, or `nil` for a deployment.
+        var move: JobMove?
+        /// How long the instances must have been ready, or `nil` if the deployment has moved on.
+        var minimumHealthyTime: Duration? = ServiceCondition.minimumHealthyTime
+
+        var start: NodeRequest {
+            if let move { return .change(self.key, .decideMove(move.advanced(to: .started))) }
+            let step = DeploymentStep(
+                self.record.fence, isRevert: self.turn.move == 1, .takeTurn(self.turn.token))
+            let isScheduled = self.record.mark?.target?.spec?.schedule != nil
+            return .change(self.key, .deploy(step, needsClusterTime: isScheduled))
+        }
+
+        func refusal(_ reason: String) -> NodeRequest {
+            let refused = self.move?.advanced(to: .refused, because: reason)
+            return .change(
+                self.key,
+                refused.map { .decideMove($0) } ?? .deploy(.judge(self.record, .blocked, reason)))
+        }
+    }
+
     /// The result of a quorum read that began after a turn was known.
     private struct Confirmation {
         let turn: Token?
@@ -40,7 +69,6 @@ struct PoolController: Controller {
     /// The time after which the entry of a pool without further moves is deleted.
     private static let retention = Duration.seconds(86_400)
 
-    private var instances: [Key: SortedKeySet<Key>] = [:]
     /// The pools in which an instance may be waiting.
     private var activePools = SortedKeySet<Key>()
     private var busyPools: Set<Key> = []
@@ -49,16 +77,9 @@ struct PoolController: Controller {
     var interval: Duration? { self.activePools.isEmpty ? nil : .milliseconds(250) }
 
     mutating func observe(_ update: Learner.Update) -> Bool {
-        guard case .key(let key, _, let now) = update, now.record.task == nil,
+        guard case .key(let key, _, let now) = update, now.record.waitsForTurn,
             let pool = key.template
         else { return false }
-        guard now.record.job != nil else {
-            self.instances[pool]?.remove(key)
-            if self.instances[pool]?.isEmpty == true { self.instances[pool] = nil }
-            return false
-        }
-        self.instances[pool, default: SortedKeySet()].insert(key)
-        guard now.record.move?.phase == .waiting else { return false }
         self.activePools.insert(pool)
         return true
     }
@@ -83,12 +104,12 @@ struct PoolController: Controller {
         var requests: [ControllerRequest<Tag>] = []
         let isInCharge = cache.isComplete && cache.isFirstVoter(at: now)
         for pool in self.activePools.all where !self.busyPools.contains(pool) {
-            let keys = self.instances[pool]?.all ?? []
+            let keys = cache.index.pools[pool]?.all ?? []
             let turn = cache.entries[EntryID(bucket: .turns, key: pool)]?.record.token
             let confirmation = self.confirmations.removeValue(forKey: pool).flatMap {
                 $0.turn == turn ? $0 : nil
             }
-            guard keys.contains(where: { cache.keys[$0]?.record.move?.phase == .waiting }) else {
+            guard keys.contains(where: { cache.keys[$0]?.record.waitsForTurn == true }) else {
                 self.activePools.remove(pool)
                 continue
             }
@@ -114,33 +135,33 @@ struct PoolController: Controller {
         let entry = EntryID(bucket: .turns, key: pool)
         let stored = cache.entries[entry]?.record
         let turn = stored?.decodeValue(PoolTurn.self)
-        let all = keys.compactMap { key in
-            cache.keys[key].map {
-                Instance(
-                    key: key, record: $0.record,
-                    condition: cache.condition(of: key, $0.record, at: now))
+        let waiting = keys.flatMap { Self.waiters(of: $0, cache) }
+        func condition(of key: Key, _ record: KeyRecord, for waiter: Waiter) -> ServiceCondition? {
+            // A run that a deployment has watched need not prove itself to the next one.
+            let isProven = waiter.move == nil && record.mark?.provenToken == record.token
+            return waiter.minimumHealthyTime.map {
+                cache.condition(of: key, record, minimum: isProven ? .zero : $0, at: now)
             }
         }
-        func turnOf(_ instance: Instance) -> PoolTurn {
-            PoolTurn(
-                instance.key, token: instance.record.token, move: instance.record.move?.number ?? 0)
+        // A ready run that does not work yet either will, or ends and then changes without a turn.
+        let chosen =
+            waiting.first { $0.turn == turn }
+            ?? waiting.first { condition(of: $0.key, $0.record, for: $0) == .works }
+        // A change that has the turn may still be made, until its mark is closed.
+        guard let next = chosen, next.minimumHealthyTime != nil else { return nil }
+        let others = keys.filter { $0 != next.key }.compactMap { key -> Instance? in
+            guard let record = cache.keys[key]?.record else { return nil }
+            return condition(of: key, record, for: next).map {
+                Instance(key: key, record: record, condition: $0)
+            }
         }
-        // A ready run that does not work yet either will, or ends and then moves without a turn.
-        let waiting = all.filter { $0.record.move?.phase == .waiting }
-        guard
-            let next = waiting.first(where: { turnOf($0) == turn })
-                ?? waiting.first(where: { $0.condition == .works }),
-            let move = next.record.move
-        else { return nil }
         func confirm(_ key: Key?) -> NodeRequest? {
             guard let key else { return nil }
             let cached = cache.keys[key]?.record
             return confirmed[key].map { $0 == cached || $0.job == nil && cached?.job == nil }
                 == true ? nil : .read(key)
         }
-        func refuse(_ reason: String) -> NodeRequest {
-            .change(next.key, .decideMove(move.advanced(to: .refused, because: reason)))
-        }
+        let refuse = next.refusal
         if cache.unreadable.contains(entry.register)
             || cache.firstUnreadable(under: .key(pool)) != nil
         {
@@ -148,8 +169,15 @@ struct PoolController: Controller {
                 "only a newer version of Holdfast than that of \(cache.host) can read all records of \(pool)"
             )
         }
-        let others = all.filter { $0.key != next.key }
-        if let failed = others.first(where: { Self.hasEndedDrain($0, of: move, cache) }) {
+        // `DeploymentController` withdraws the change.
+        if next.move == nil,
+            others.contains(where: { Self.hasFailed($0.record, beside: next.record) })
+        {
+            return nil
+        }
+        if let move = next.move,
+            let failed = others.first(where: { Self.hasEndedDrain($0, of: move, cache) })
+        {
             let reason = failed.record.move?.reason ?? "it did not start in time"
             return confirm(failed.key) ?? refuse("\(failed.key) moved first, and \(reason)")
         }
@@ -166,16 +194,42 @@ struct PoolController: Controller {
             return confirm(broken.key)
                 ?? refuse("it is the last instance that works; repair or stop \(broken.key)")
         }
-        if turnOf(next) == turn {
-            return confirm(working?.key)
-                ?? .change(next.key, .decideMove(move.advanced(to: .started)))
-        }
-        // The move of the previous turn no longer waits, so no delayed request can start it.
+        if next.turn == turn { return confirm(working?.key) ?? next.start }
+        // The owner of the previous turn no longer waits, so no delayed request can start it.
         return confirm(turn.flatMap { try? Key($0.instance) })
             ?? .write(
-                EntryRecord.encode(turnOf(next), replacing: stored), to: entry,
+                EntryRecord.encode(next.turn, replacing: stored), to: entry,
                 if: .unchanged(stored),
                 keep: Self.retention, at: cache.clusterTime(at: now))
+    }
+
+    private static func waiters(of key: Key, _ cache: ClusterCache) -> [Waiter] {
+        guard let record = cache.keys[key]?.record, record.waitsForTurn else { return [] }
+        var waiters: [Waiter] = []
+        if let move = record.move, move.phase == .waiting {
+            let turn = PoolTurn(key, token: record.token, move: move.number)
+            waiters.append(Waiter(key: key, record: record, turn: turn, move: move))
+        }
+        if let mark = record.mark, mark.isPending, mark.attempt.phase == .waiting {
+            let turn = PoolTurn(
+                key, token: record.token, move: mark.isRevert ? 1 : 0, deployment: mark.number)
+            let row = cache.deployments[mark.number].flatMap {
+                $0.state == (mark.isRevert ? .reverting : .rolling) ? $0 : nil
+            }
+            let minimum = row.map {
+                min($0.options.minimumHealthyTime, ServiceCondition.minimumHealthyTime)
+            }
+            waiters.append(
+                Waiter(key: key, record: record, turn: turn, minimumHealthyTime: minimum))
+        }
+        return waiters
+    }
+
+    /// Returns whether a sibling has failed in the deployment that has marked `record`.
+    private static func hasFailed(_ sibling: KeyRecord, beside record: KeyRecord) -> Bool {
+        guard let mark = sibling.mark, mark.number == record.fence else { return false }
+        return mark.isRevert == record.mark?.isRevert
+            && (mark.attempt.phase == .failed || mark.attempt.hasRelapsed)
     }
 
     /// Returns whether the operation that asks for `move` has already broken `sibling`.
@@ -190,5 +244,12 @@ struct PoolController: Controller {
         guard other.origin != move.origin else { return other.drain == move.drain }
         return move.wasBlocked && other.wasBlocked
             && other.drain == cache.hostRecords[other.origin]?.drainCount
+    }
+}
+
+extension KeyRecord {
+    fileprivate var waitsForTurn: Bool {
+        self.move?.phase == .waiting
+            || self.mark.map { !$0.isClosed && $0.attempt.phase == .waiting } == true
     }
 }

@@ -65,7 +65,8 @@ extension EntryRecord {
         case .runs: Stored<RunHistoryRecord>(self.value).isUnreadable
         case .permits: Stored<PermitLog>(self.value).isUnreadable
         case .invitations: entry != .revocation && Stored<InvitationRecord>(self.value).isUnreadable
-        case .jobRevisions: Stored<JobRevision.List>(self.value).isUnreadable
+        case .jobRevisions: Stored<RevisionHistory>(self.value).isUnreadable
+        case .deployments: Stored<DeploymentLedger>(self.value).isUnreadable
         case .alerts: self.decodeValue(AlertState.self) == nil
         case .turns: self.decodeValue(PoolTurn.self) == nil
         case .silences: self.decodeValue(AlertSilence.self) == nil

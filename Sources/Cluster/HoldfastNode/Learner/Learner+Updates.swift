@@ -16,6 +16,6 @@ extension Learner.Update {
 
 extension KeyRecord {
     fileprivate var hasNoJobState: Bool {
-        self.job == nil && self.task == nil && self.holder == nil
+        self.job == nil && self.task == nil && self.holder == nil && self.mark?.isClosed != false
     }
 }

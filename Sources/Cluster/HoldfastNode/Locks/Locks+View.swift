@@ -111,7 +111,7 @@ extension LockRefusal {
     init(_ refusal: KeyRecordChange.Refusal, _ record: KeyRecord?) {
         self =
             switch refusal {
-            case .declared, .running, .locked: .usedByJob
+            case .declared, .running, .locked, .deploying, .migrating: .usedByJob
             case .otherPermits: .permitMismatch(record?.lock)
             case .queueFull, .tooLarge: .queueFull(record?.lock)
             case .held, .already, .unknownKey, .notWanted, .notScheduled, .conflict:

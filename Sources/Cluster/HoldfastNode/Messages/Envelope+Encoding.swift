@@ -7,7 +7,7 @@ import HoldfastSessions
 ///
 /// Each frame contains exactly one envelope. Each message has a length, so that it can have trailing fields too.
 extension Envelope {
-    private static let format: UInt8 = 13
+    private static let format: UInt8 = 14
 
     package var bytes: [UInt8] {
         var out = ByteWriter(reserving: 128 + 256 * self.messages.count)

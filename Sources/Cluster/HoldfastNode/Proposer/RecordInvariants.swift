@@ -54,10 +54,13 @@ extension KeyRecord {
             return InvariantViolation(
                 unless: old.job?.isStoppedByUser == false,
                 "C23: only a user starts a job that a user has stopped")
-        case .update(let update, _, _):
+        case .deploy(let step, _):
             return InvariantViolation(
-                unless: old.revisionNumber == update.expectedRevision,
-                "C25: an update replaces only the revision that it names")
+                unless: old.fence <= step.number && self.fence == step.number,
+                "C34: a deployment changes no job that a later one has marked")
+                ?? InvariantViolation(
+                    unless: !old.runsMigration() || self.job?.generation == old.job?.generation,
+                    "C35: a deployment interrupts no migration")
         case .move, .requestMove:
             return InvariantViolation(
                 unless: self.isMovable, "C9: only a restartable service moves")

@@ -114,7 +114,11 @@ package struct RegisterChangeBatcher {
         case .key(let record) where bytes.count > Limits.jobBytes:
             // The rest of the record is reserved for the holder and the history.
             // mutant p1JobReservesSpace: return true
-            return record?.job?.spec.isStorable ?? true
+            return [record?.job?.spec, record?.mark?.target?.spec].allSatisfy {
+                $0?.isStorable != false
+            }
+        case .entry(let record?) where record.valueSize > Limits.entryBytes:
+            return self.register.bucket == BucketName.jobRevisions.text
         case .key, .session, .entry, .host, .nextConfiguration: return true
         }
     }

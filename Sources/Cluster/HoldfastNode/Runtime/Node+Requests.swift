@@ -31,8 +31,8 @@ extension Node {
             self.read(.key(key), for: .request(id, key), within: self.requestTimeout)
         case .change(let key, .declare(let spec)) where spec.schedule != nil:
             self.declareScheduled(.declare(spec), key, id)
-        case .change(let key, .update(let update)) where update.spec?.schedule != nil:
-            self.declareScheduled(.update(update), key, id)
+        case .change(let key, .deploy(let step, needsClusterTime: true)):
+            self.declareScheduled(.deploy(step), key, id)
         case .change(let key, .schedule(.resume)):
             self.declareScheduled(.schedule(.resume), key, id)
         case .change(let key, let change): self.submit(change, of: key, for: id)
@@ -224,9 +224,10 @@ extension RequestedJobChange {
             spec.schedule == nil
                 ? .declare(spec, request: nonce)
                 : .schedule(.declare(spec, request: nonce, at: now))
-        case .update(let update): .update(update, request: nonce, at: now)
+        case .deploy(let step, _): .deploy(step, at: now)
         case .run(let spec): .run(spec, request: nonce)
         case .remove: .remove(request: nonce)
+        case .removeRevision(let number): .remove(request: nonce, revision: number)
         case .start: .start(request: nonce, at: now)
         case .stop: .stop(request: nonce)
         case .restart: .restart(request: nonce, at: now)

@@ -70,7 +70,9 @@ extension EntryRecord {
         guard try input.byte() == Self.format else { throw .unknown }
         // The token and the version.
         _ = (try input.counter(), try input.counter())
-        if try input.bool() { _ = try input.raw(count: try input.count(limit: Limits.entryBytes)) }
+        if try input.bool() {
+            _ = try input.raw(count: try input.count(limit: Limits.revisionHistoryBytes))
+        }
         // Most values have no bindings, which one comparison detects.
         var start = input
         if try input.integer(UInt32.self) == 0 {

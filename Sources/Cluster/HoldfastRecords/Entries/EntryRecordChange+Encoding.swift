@@ -106,7 +106,8 @@ extension ByteReader {
             let request = try self.identifier()
             return .put(
                 EntryPut(
-                    value: try self.blob(limit: Limits.entryBytes), bindings: try self.bindings(),
+                    value: try self.blob(limit: Limits.revisionHistoryBytes),
+                    bindings: try self.bindings(),
                     condition: try self.condition(), fence: try self.fence(),
                     resetsFence: try self.bool(), at: try self.wallTime()), request: request)
         case 2:

@@ -243,7 +243,7 @@ extension QueuedTask {
 
 extension RunOutcome.Termination {
     /// Returns a human-readable description of how a run ended.
-    func text(_ cause: RunOutcome.Cause, _ details: RunDetails) -> String {
+    package func text(_ cause: RunOutcome.Cause, _ details: RunDetails) -> String {
         cause.explanation(self, details) ?? self.text
     }
 

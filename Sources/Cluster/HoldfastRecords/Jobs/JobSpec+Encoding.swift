@@ -3,7 +3,7 @@ package import HoldfastCore
 extension Limits {
     /// The maximum encoded size of a job definition.
     ///
-    /// The rest of `recordBytes` is reserved for the holder, the last outcome and the tick history.
+    /// The rest of `recordBytes` is reserved for a staged definition, the holder and the history.
     /// An accepted job can therefore always be started, stopped and deleted.
     package static let jobBytes = 192 * 1024
     /// The maximum number of jobs in `depends_on`.

@@ -105,12 +105,12 @@ extension KeyRecord {
         return self.awaitsSuccess && (dependent != nil || self.hasEverSucceeded || hasEarlierRun)
     }
 
-    /// Marks a definition that has just been restored as complete, so that it does not run again.
+    /// Marks a definition that has just been restored as complete, so that it satisfies its dependents.
     mutating func restoreSuccess(at time: WallTime) {
         var totals = self.totals ?? RunTotals()
         totals.definitionRuns.hasSucceeded = true
         totals.lastSuccessAt = totals.lastSuccessAt ?? time
-        (self.totals, self.lastOutcome, self.idleReason) = (totals, nil, .finished)
+        self.totals = totals
     }
 
     /// Returns the dependencies that keep this job from starting, in the order of their keys.

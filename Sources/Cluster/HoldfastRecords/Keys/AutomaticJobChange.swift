@@ -29,7 +29,7 @@ package enum AutomaticJobChange: Hashable, Sendable {
         case .startForDependent: isOnDemand && !job.isWanted
         case .startForConnection: isStartable && record.idleReason != .gaveUp
         case .startForLookup: isStartable
-        case .restart: job.isWanted && record.idleReason != .held
+        case .restart: job.isWanted && record.idleReason != .held && !record.runsMigration()
         case .stopIdle(let token): isOnDemand && job.isWanted && record.token == token
         }
     }

@@ -4,7 +4,7 @@ package import HoldfastCore
 ///
 /// A host that finds an unknown format does not interpret the record, and applies no change to it.
 extension KeyRecord {
-    private static let format: UInt8 = 12
+    private static let format: UInt8 = 13
 
     package var bytes: [UInt8] {
         var out = ByteWriter(reserving: 256)
@@ -27,6 +27,7 @@ extension KeyRecord {
         out.write(self.queuePause) { $0.write($1) }
         out.write(self.hostFailures)
         out.writeVarint(self.definitionToken)
+        out.write(self.mark) { $0.write($1) }
         out.write(self.writers)
         out.write(self.unknownFields)
         return out.bytes
@@ -69,6 +70,7 @@ extension KeyRecord {
         self.queuePause = try input.optional { (r) throws(WireFormatError) in try r.pause() }
         self.hostFailures = try input.hostFailures()
         self.definitionToken = try input.varint()
+        if try input.bool() { self.mark = try input.deploymentMark(decodeSpec) }
         self.requests = Requests(lastRequest, try input.recentWriters())
         self.unknownFields = try input.finishWithUnknownFields()
     }

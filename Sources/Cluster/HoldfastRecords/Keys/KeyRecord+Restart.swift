@@ -20,6 +20,7 @@ extension KeyRecord {
         defer {
             self.updateMoveAfterRun()
             self.addLastRunToTotals(of: holder)
+            self.updateMarkAfterRun(of: holder, hasUntriedHost: report.hasUntriedHost)
         }
         let wasComplete = self.isComplete
         self.holder = nil
@@ -87,6 +88,7 @@ extension KeyRecord {
         defer {
             self.updateMoveAfterRun()
             self.addLastRunToTotals(of: holder)
+            self.updateMarkAfterRun(of: holder, hasUntriedHost: false)
         }
         self.holder = nil
         let duration = Duration.milliseconds(max(0, now.milliseconds - holder.since.milliseconds))

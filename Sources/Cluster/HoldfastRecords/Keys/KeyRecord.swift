@@ -71,6 +71,8 @@ package struct KeyRecord: StoredRecord, Hashable, Sendable {
     ///
     /// Runs with a higher token have the present specification.
     package var definitionToken: Token = 0
+    /// The job's part in the latest deployment that has named it (C33).
+    @Indirect package var mark: DeploymentMark?
 
     /// The rarely set instructions on where and when the key's work runs, which share one box.
     private struct Directives: Hashable, Sendable {
@@ -108,8 +110,10 @@ package struct KeyRecord: StoredRecord, Hashable, Sendable {
     /// Whether the record is a tombstone that can be garbage collected without losing information
     /// (X2).
     package var isEmpty: Bool {
-        // mutant x2LastTickIsKept: !self.isInUse
-        !self.isInUse && self.schedule == nil
+        // mutant x2OpenMarkIsKept: false
+        if self.mark?.isClosed == false { return false }
+        // mutant x2LastTickIsKept: return !self.isInUse
+        return !self.isInUse && self.schedule == nil
     }
 
     /// The fencing tokens of the key's current holders, whether it is a job or a lock.
@@ -143,9 +147,10 @@ package struct KeyRecord: StoredRecord, Hashable, Sendable {
     /// Whether the running job can move to another host.
     ///
     /// A scheduled run or a job that runs at most once cannot move, because it would not restart
-    /// there.
+    /// there. Neither can a migration (C35).
     package var isMovable: Bool {
         guard let job = self.job, self.countsAsLoad else { return false }
+        if self.mark?.hasDependent == true, job.spec.isOneTime { return false }
         // mutant c9AtMostOnceJobStays: true
         return job.spec.restart.condition != .never
     }

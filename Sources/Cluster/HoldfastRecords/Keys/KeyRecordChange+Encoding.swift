@@ -4,12 +4,14 @@ extension ByteWriter {
     package mutating func write(_ change: KeyRecordChange) {
         switch change {
         case .declare(let spec, let request): self.writeHeader(1, spec, request)
-        case .update(let update, let request, let now):
-            self.writeHeader(30, request)
-            self.write(update)
+        case .deploy(let step, let now):
+            self.write(UInt8(30))
+            self.write(step)
             self.write(now)
         case .run(let spec, let request): self.writeHeader(2, spec, request)
-        case .remove(let request): self.writeHeader(3, request)
+        case .remove(let request, let revision):
+            self.writeHeader(3, request)
+            self.write(revision) { $0.write($1) }
         case .start(let request, let now):
             self.writeHeader(4, request)
             self.write(now)
@@ -85,12 +87,12 @@ extension ByteReader {
         if tag == 11 { return .lock(try self.lockChange()) }
         if tag == 12 { return .schedule(try self.scheduleChange()) }
         if tag == 13 { return .move(try self.jobMove(), try self.counter()) }
+        if tag == 30 { return .deploy(try self.deploymentStep(), at: try self.wallTime()) }
         let nonce = try self.identifier()
         switch tag {
         case 1: return .declare(try self.jobSpec(), request: nonce)
-        case 30: return .update(try self.jobUpdate(), request: nonce, at: try self.wallTime())
         case 2: return .run(try self.jobSpec(), request: nonce)
-        case 3: return .remove(request: nonce)
+        case 3: return .remove(request: nonce, revision: try self.bool() ? try self.counter() : nil)
         case 4: return .start(request: nonce, at: try self.wallTime())
         case 5: return .stop(request: nonce)
         case 6: return .restart(request: nonce, at: try self.wallTime())

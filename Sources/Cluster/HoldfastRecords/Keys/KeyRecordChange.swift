@@ -7,16 +7,16 @@ package enum KeyRecordChange: Hashable, Sendable {
     ///
     /// An identical specification changes nothing.
     case declare(JobSpec, request: Nonce)
-    /// Declares or removes a job, provided that it still has the expected revision (C25).
-    indirect case update(JobUpdate, request: Nonce, at: WallTime)
+    /// Stages, makes or judges a change of a deployment (C33).
+    indirect case deploy(DeploymentStep, at: WallTime)
     /// Defines and starts a job for `holdfast run`.
     ///
     /// The change is rejected if the key is already running.
     case run(JobSpec, request: Nonce)
-    /// Deletes the job.
+    /// Deletes the job, unless a revision is named and the job has another one (C25).
     ///
     /// If the job is running, its host stops it.
-    case remove(request: Nonce)
+    case remove(request: Nonce, revision: UInt64? = nil)
     /// Starts the job.
     ///
     /// Ticks that were due while it was stopped, through the cluster time `endedAt`, never run.
@@ -110,6 +110,10 @@ package enum KeyRecordChange: Hashable, Sendable {
         case tooLarge = 24
         /// The job does not have the revision that the change expects (C25).
         case conflict = 30
+        /// A deployment is changing the job (C33).
+        case deploying = 31
+        /// The job is a running migration (C35).
+        case migrating = 32
 
         /// Whether this refusal shows that the record is in the state that the change would
         /// produce.
@@ -118,7 +122,7 @@ package enum KeyRecordChange: Hashable, Sendable {
             case .already, .held, .notWanted, .running: true
             // A missing key may have been removed either by this change or before it.
             case .unknownKey, .notScheduled, .declared, .locked, .otherPermits, .queueFull,
-                .tooLarge, .conflict:
+                .tooLarge, .conflict, .deploying, .migrating:
                 false
             }
         }
@@ -150,12 +154,16 @@ package enum KeyRecordChange: Hashable, Sendable {
         // mutant c11SlotRefusesUsers: false
         if next.task != nil, self.isForbiddenForSlot { return .keep(.declared) }
         switch self {
+        case .declare where next.mark?.isPending == true,
+            .schedule(.declare) where next.mark?.isPending == true,
+            .run where next.mark?.isPending == true && next.job?.isTransient != false,
+            .restart where next.mark?.isInProgress == true:
+            return .keep(.deploying)
         case .declare(let spec, let request):
             guard next.removeAbandonedLock(isClosed) else { return .keep(.locked) }
             return Self.declare(spec, request, isTransient: false, counter: counter, &next)
-        case .update(let update, let request, let now):
-            return update.apply(
-                to: next, request: request, at: now, counter: counter, isClosed: isClosed)
+        case .deploy(let step, let now):
+            return step.apply(to: next, at: now, counter: counter, isClosed: isClosed)
         case .run(let spec, let request):
             guard next.removeAbandonedLock(isClosed) else { return .keep(.locked) }
             if let task = spec.task { return next.assigning(task, spec, request, counter: counter) }
@@ -179,8 +187,14 @@ package enum KeyRecordChange: Hashable, Sendable {
                 return .keep(next.shouldRun ? .already : .declared)
             }
             return Self.declare(spec, request, isTransient: true, counter: counter, &next)
-        case .remove(let request):
-            guard next.job != nil else { return .keep(.unknownKey) }
+        case .remove(let request, let revision):
+            guard next.job != nil || next.awaitsCreation else { return .keep(.unknownKey) }
+            // mutant c25DeletionNamesRevision: true
+            guard revision ?? next.revisionNumber == next.revisionNumber else {
+                return .keep(.conflict)
+            }
+            // mutant c33DeletionClosesMark: ()
+            next.closeMark(isDelivered: true)
             next.endSchedule()
             next.job = nil
             next.queuePause = nil
@@ -207,10 +221,9 @@ package enum KeyRecordChange: Hashable, Sendable {
                 job.isWanted = false
                 return Self.write(job, request, &next)
             }
-            let requested: KeyRecordChange =
-                change == .restart
-                ? .restart(request: request, at: now) : .start(request: request, at: now)
-            return requested.apply(to: record, counter: counter, isClosed: isClosed)
+            guard change != .restart else { return Self.restart(job, request, now, &next) }
+            return Self.start(request: request, at: now)
+                .apply(to: record, counter: counter, isClosed: isClosed)
         case .stop(let request):
             guard var job = next.job else { return .keep(.unknownKey) }
             guard job.isWanted || job.canStartOnDemand else { return .keep(.already) }
@@ -218,14 +231,16 @@ package enum KeyRecordChange: Hashable, Sendable {
             next.schedule?.cancelPendingTicks(
                 isKeyHeld: isKeyHeld, historyLimit: job.spec.schedule?.historyLimit)
             job.stopForUser()
+            // C23: a restart that has not reached the job yet must not start it again.
+            if next.mark?.isPending == true, next.mark?.attempt.change == .restart {
+                next.mark?.attempt.change = .keep
+            }
             return Self.write(job, request, &next)
         case .restart(let request, let now):
-            guard var job = next.job else { return .keep(.unknownKey) }
-            guard job.spec.plan.attachSecret == nil else { return .keep(.declared) }
-            if !job.isWanted { next.schedule?.restart(at: now) }
-            job.isWanted = true
-            job.generation += 1
-            return Self.write(job, request, &next)
+            guard let job = next.job else { return .keep(.unknownKey) }
+            // mutant c35MigrationIsNotRestarted: false
+            if next.runsMigration(), !job.isTransient { return .keep(.migrating) }
+            return Self.restart(job, request, now, &next)
         case .claim(let session, let nonce, let now):
             return Self.claim(session, nonce, now, &next, counter, isClosed)
         case .claimWithoutDelay(let session, let nonce, let now):
@@ -298,7 +313,7 @@ package enum KeyRecordChange: Hashable, Sendable {
     private var isForbiddenForSlot: Bool {
         switch self {
         case .declare, .remove, .start, .automatic, .restart, .schedule, .requestMove: true
-        case .update, .pauseQueue: true
+        case .deploy, .pauseQueue: true
         case .run(let spec, _): spec.task == nil
         case .stop, .claim, .claimWithoutDelay, .started, .free, .reap, .lock, .move: false
         }
@@ -308,12 +323,12 @@ package enum KeyRecordChange: Hashable, Sendable {
     package func isApplied(in record: KeyRecord?) -> Bool {
         guard let record else { return false }
         switch self {
-        case .declare(_, let request), .run(_, let request), .remove(let request),
+        case .declare(_, let request), .run(_, let request), .remove(let request, _),
             .start(let request, _), .stop(let request), .restart(let request, _),
             .automatic(_, let request, _), .requestMove(_, let request, _),
             .pauseQueue(_, let request):
             return record.lastRequest == request
-        case .update(_, let request, _): return record.lastRequest == request
+        case .deploy(let step, _): return step.isApplied(in: record)
         case .claim(_, let nonce, _), .claimWithoutDelay(_, let nonce, _):
             return record.holder?.nonce == nonce
         case .started(let nonce, let processID, _, let isReady, let text, let isStopping):
@@ -337,10 +352,10 @@ package enum KeyRecordChange: Hashable, Sendable {
     /// specific holding.
     package var isSafeToRepeat: Bool {
         switch self {
-        case .claim, .claimWithoutDelay, .started, .free, .reap, .lock, .move: true
+        case .claim, .claimWithoutDelay, .started, .free, .reap, .lock, .move, .deploy: true
         case .schedule(let change): change.request == nil
         case .declare, .run, .remove, .start, .automatic, .stop, .restart, .requestMove: false
-        case .update, .pauseQueue: false
+        case .pauseQueue: false
         }
     }
 
@@ -376,6 +391,17 @@ package enum KeyRecordChange: Hashable, Sendable {
         if staysFinished { next.idleReason = .finished }
         next.lastRequest = request
         return .write(next)
+    }
+
+    private static func restart(
+        _ job: JobDefinition, _ request: Nonce, _ now: WallTime, _ next: inout KeyRecord
+    ) -> Result {
+        guard job.spec.plan.attachSecret == nil else { return .keep(.declared) }
+        var job = job
+        if !job.isWanted { next.schedule?.restart(at: now) }
+        job.isWanted = true
+        job.generation += 1
+        return Self.write(job, request, &next)
     }
 
     private static func write(

@@ -33,10 +33,14 @@ extension KeyRecord {
     ///
     /// - Parameters:
     ///   - age: How long the state of the run has been the same, on the caller's monotonic clock.
+    ///   - minimum: The minimum healthy time.
     ///   - isReachable: Whether the holder's host responds, or there is no holder.
     ///   - canStart: Whether a host and the dependencies allow another run.
     /// - Returns: `pending` only for a limited time.
-    package func condition(age: Duration, isReachable: Bool, canStart: () -> Bool)
+    package func condition(
+        age: Duration, minimum: Duration = ServiceCondition.minimumHealthyTime, isReachable: Bool,
+        canStart: () -> Bool
+    )
         -> ServiceCondition
     {
         let last = self.lastOutcome.flatMap { $0.token > self.definitionToken ? $0.status : nil }
@@ -46,7 +50,7 @@ extension KeyRecord {
         guard isReachable else { return canStart() ? .pending : .broken }
         // After a move, the holder records that the run works, which a stale cache cannot feign.
         let isMoving = self.move?.phase == .started
-        if self.isServing, age >= ServiceCondition.minimumHealthyTime, !isMoving { return .works }
+        if self.isServing, age >= minimum, !isMoving { return .works }
         if age > self.delay + spec.moveTimeout || self.holder == nil && !canStart() {
             return .broken
         }

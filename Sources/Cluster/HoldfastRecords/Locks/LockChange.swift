@@ -28,7 +28,7 @@ package enum LockChange: Hashable, Sendable {
     func apply(
         to record: KeyRecord, counter: UInt64, isClosed: (SessionID) -> Bool
     ) -> KeyRecordChange.Result {
-        guard record.job == nil, record.holder == nil else {
+        guard record.job == nil, record.holder == nil, record.mark?.isPending != true else {
             return self.isAcquiring ? .keep(.declared) : .keep(.already)
         }
         var lock = record.lock ?? LockState(permits: 1)

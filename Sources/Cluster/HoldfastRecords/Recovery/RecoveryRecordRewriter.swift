@@ -194,8 +194,15 @@ extension KeyRecordChange {
     /// Returns the change as it applies in a cluster that was recovered at `base` (R8).
     ///
     /// A task that was assigned before the recovery consumes its turn in the slot but does not
-    /// start.
+    /// start. A deployment from before the recovery can only close its marks.
     package func afterRecovery(base: Token) -> KeyRecordChange {
+        // mutant r8DeploymentIsAbandoned: false
+        if case .deploy(var step, let now) = self, step.number <= base {
+            if case .close = step.action { return self }
+            // No mark has this number.
+            step.number = 0
+            return .deploy(step, at: now)
+        }
         // mutant c11NoRunAcrossRecovery: false
         guard case .run(var spec, let request) = self, let task = spec.task,
             task.assignment.entryToken < base

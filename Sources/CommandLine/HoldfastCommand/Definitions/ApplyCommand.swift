@@ -10,32 +10,35 @@ struct ApplyCommand: ParsableCommand {
         commandName: "apply",
         abstract: "Create or update the jobs in jobs files.",
         discussion: """
+            The cluster performs the deployment, and the command only watches it. It continues after \
+            Ctrl-C or a lost connection. A later deployment of the same jobs supersedes it.
+
             Unchanged jobs are not restarted. Run 'holdfast diff' first to preview the changes. \
             Nothing is applied if a file has an error, if two files define the same job, or if a \
-            job has the name of a lock. More than 10,000 jobs are applied in batches.
+            job has the name of a lock.
 
             Each job remembers its set, which is the file that declared it unless you use --set. \
-            After a successful rollout, --prune deletes the jobs that belong to the given files \
+            After all changes have succeeded, --prune deletes the jobs that belong to the given files \
             but are no longer in any of them. For a directory, that includes the jobs of files \
             that were removed from it. A queue with unfinished tasks is kept, and so is a job \
             that another job depends on.
 
-            The command waits until each changed job is ready, and then watches its new run for \
+            Each changed job must become ready, and its new run is then watched for \
             --min-healthy-time. Scheduled jobs and queues are not watched. A job that cannot \
             start on one host but becomes ready on another succeeds with a warning.
 
             A job changes only after its one-time dependencies, such as a migration, have \
-            succeeded. The running instances of a template change one at a time. After a failure, \
-            the remaining ones keep their definition. After a success, the instances above a \
-            lowered 'instances' are deleted.
+            succeeded. A running migration is never replaced. The running instances of a template \
+            change one at a time. After a failure, the remaining ones keep their definition. After \
+            a success, the instances above a lowered 'instances' are deleted.
 
             EXIT STATUS:
               0   All jobs were applied, and the changed jobs are running.
               1   A job could not be applied, or did not start or stay running,
-                  even if it was reverted. Or a job could not be pruned.
+                  even if it was reverted. Or the deployment was superseded.
               65  The jobs file is invalid or unreadable.
               69  There is no quorum, or the agent is unreachable.
-              75  The outcome is unknown for some jobs. Apply the file again.
+              75  The outcome is unknown. See 'holdfast status'.
 
             EXAMPLES:
               # Apply a jobs file and wait until its jobs are running.
@@ -58,11 +61,6 @@ struct ApplyCommand: ParsableCommand {
 
     @OptionGroup var options: ApplyOptions
 
-    func validate() throws {
-        guard self.autoRevert, self.options.noWait else { return }
-        throw ValidationError("--auto-revert watches the rollout, so it cannot have --no-wait")
-    }
-
     func run() throws {
         let inputs = try self.sources.read()
         let jobs = try inputs.parse()
@@ -74,49 +72,23 @@ struct ApplyCommand: ParsableCommand {
         Output.notes(jobs.localWarnings + ((try? jobs.overlapNotes(client)) ?? []))
         Output.noteNextTicks(of: jobs)
         Output.warnOfDaemons(in: jobs)
-        if !pruned.isEmpty, !self.options.noWait {
-            Output.error(
-                "holdfast: the listed jobs will be deleted after a successful rollout")
+        if !pruned.isEmpty {
+            Output.error("holdfast: the listed jobs will be deleted after a successful deployment")
         }
-        try self.options.apply(
-            jobs.jobsInDependencyOrder.map {
-                .init(
-                    key: $0.key.text, job: JobDocument($0.spec, includesDefaults: false),
-                    set: inputs.sets[$0.file])
-            },
-            from: jobs.file, onFailure: self.autoRevert ? .revert : .adviseUndo, client
-        ) { result in
-            guard self.sources.prune || !pruned.isEmpty else { return }
-            var deleted: [String] = []
-            defer { result.pruned = deleted }
-            try self.prune(pruned, inputs, jobs, client, deleted: &deleted)
+        let definitions = jobs.jobsInDependencyOrder.map {
+            ApplyRequest.Job(
+                key: $0.key.text, job: JobDocument($0.spec, includesDefaults: false),
+                set: inputs.sets[$0.file])
         }
-    }
-
-    // MARK: Pruning
-
-    /// Deletes the confirmed jobs that can still be pruned, and adds their keys to `deleted`.
-    private func prune(
-        _ confirmed: [JobRemovalPlan.Job], _ inputs: JobsFileInputs, _ jobs: JobsFile,
-        _ client: HoldfastClient, deleted: inout [String]
-    ) throws {
-        CommandDeadline.restart()
-        // A queue may have received tasks during the rollout, and a job may have a new dependent.
-        var plan = try JobRemovalPlan(
-            inputs, prunes: self.sources.prune, jobs, among: try client.keysWithDefinitions())
-        plan.printKeptJobs()
-        guard !confirmed.isEmpty else { return }
-        let kept = Set(plan.kept.map { ByteEqualString($0.key) })
-        plan.deleted = confirmed.filter { !kept.contains(ByteEqualString($0.key)) }
-        let result = try plan.execute(client, deleted: &deleted)
-        Output.error("holdfast: \(Formatting.count(result.deleted, "job")) deleted")
-        guard let first = result.failures.first else { return }
-        let count = result.failures.count + result.notAttempted
-        throw CommandFailure(
-            summary: "cannot prune \(Formatting.count(count, "job"))",
-            why: "\(TerminalSanitizer.shellQuote(first.key)): \(first.error.cause)",
-            next: "run 'holdfast diff --prune' with the same files to see what remains",
-            exitStatus: ExitStatusCode(rawValue: first.error.exit) ?? .negative)
+        let deletions = pruned.map { ApplyRequest.Deletion(key: $0.key, ifRevision: $0.revision) }
+        let options = try self.options.deploymentOptions(autoRevert: self.autoRevert)
+        let watcher = try DeploymentWatcher(of: jobs.file, client) {
+            try await $0.apply(definitions, prune: deletions, options: options) { count in
+                guard Output.errorIsTerminal, count <= definitions.count else { return }
+                Output.error("holdfast: \(count) of \(definitions.count) jobs sent")
+            }
+        }
+        try self.options.report(watcher, of: definitions, reverts: self.autoRevert, client)
     }
 
     /// Returns the jobs to prune, after the user has confirmed their deletion.
@@ -127,10 +99,8 @@ struct ApplyCommand: ParsableCommand {
             inputs, prunes: self.sources.prune, jobs, among: try client.keysWithDefinitions()
         )
         let others = plan.deleted
-        guard !others.isEmpty else {
-            if !self.sources.prune { plan.printKeptJobs() }
-            return []
-        }
+        plan.printKeptJobs()
+        guard !others.isEmpty else { return [] }
         let count = Formatting.count(others.count, "job")
         Output.error("holdfast: \(count) no longer declared:")
         for job in others { Output.error("  \(TerminalSanitizer.shellQuote(job.key))") }

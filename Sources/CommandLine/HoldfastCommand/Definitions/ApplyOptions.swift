@@ -5,21 +5,19 @@ internal import HoldfastCore
 internal import HoldfastRecords
 internal import HoldfastSpec
 
-/// The options and logic shared by `apply` and `undo`, which submit job definitions and wait for
-/// the jobs to run.
+/// The options and logic shared by `apply` and `undo`, which start a deployment and watch it.
 struct ApplyOptions: ParsableArguments {
-    /// What happens to the jobs whose rollout fails.
-    enum FailureAction {
-        case report, adviseUndo, revert
-    }
+    /// The maximum number of warnings about ports.
+    private static let maxPortWarnings = 20
 
-    @Flag(help: "Wait only for one-time jobs that a changed job depends on.")
+    @Flag(help: "Return once the deployment has begun.")
     var noWait = false
 
     @Option(
         help: .init(
-            "Maximum time to wait in each step of the rollout. (default: 30s, plus the time "
-                + "that a job takes to stop and start)", valueName: "duration"),
+            "Maximum time of each wait in the deployment. (default: 30s, plus the time "
+                + "that a job takes to stop and start; none for a migration)", valueName: "duration"
+        ),
         transform: Duration.waitArgument)
     var timeout: Duration?
 
@@ -35,35 +33,44 @@ struct ApplyOptions: ParsableArguments {
 
     @OptionGroup var connection: ConnectionOptions
 
-    /// Applies job definitions and prints the outcome of each job.
+    func deploymentOptions(autoRevert: Bool = false) throws(CommandFailure) -> DeploymentOptions {
+        let time =
+            if let time = self.minHealthyTime { time } else { try Self.defaultMinHealthyTime() }
+        return DeploymentOptions(
+            autoRevert: autoRevert ? true : nil, timeoutSeconds: self.timeout?.inSeconds,
+            minHealthySeconds: time.inSeconds)
+    }
+
+    /// Follows a deployment, and prints the outcome of each job.
     ///
-    /// - Parameters:
-    ///   - jobs: The job definitions, in file order.
-    ///   - source: A short description of their origin, for the progress message.
-    ///   - action: What to do about the jobs that fail.
-    ///   - client: The client for the agent.
-    ///   - finish: The step that follows a successful rollout. It can add to the JSON output.
-    /// - Throws: `CommandFailure` if a job was not applied or is not running, or `APIFailure` if
-    ///   the first request fails.
-    func apply(
-        _ jobs: [ApplyRequest.Job], from source: String, onFailure action: FailureAction,
-        _ client: HoldfastClient, then finish: (inout ApplyResult) throws -> Void = { _ in }
+    /// `jobs` are the definitions of an `apply`, and `nil` for a rollback.
+    ///
+    /// - Throws: `CommandFailure` if the deployment has not succeeded, or its outcome is unknown.
+    func report(
+        _ watcher: DeploymentWatcher, of jobs: [ApplyRequest.Job]?, reverts: Bool = false,
+        _ client: HoldfastClient
     ) throws {
-        var (result, hints) = try self.rollOut(jobs, from: source, onFailure: action, client)
-        if action == .revert { AutoRevert(options: self, client: client).run(&result, of: jobs) }
-        let outcome = Result {
-            // If no host can have a job's address, no failed run explains why.
-            let warnsFirst = jobs.contains { $0.job.fields[JobField.address.rawValue] != nil }
-            if warnsFirst { client.warnOfMissingPrerequisites(of: jobs) }
-            try Self.checkResult(result, of: jobs, hints)
-            if !self.noWait {
-                if !warnsFirst { client.warnOfMissingPrerequisites(of: jobs) }
-                Self.warnOfPortErrors(of: jobs, client)
-            }
-            try finish(&result)
+        var (watcher, report) = (
+            watcher, DeploymentReport(watcher.rows, of: jobs, reverts: reverts)
+        )
+        try watcher.follow(waits: !self.noWait, remedy: report.remedy) {
+            if !self.json { report.print($0, of: $1) }
         }
-        if self.json { try Output.json(result) }
-        try outcome.get()
+        let (deployment, rows, jobs) = (watcher.deployment, watcher.rows, jobs ?? [])
+        report.printSideEffects(rows, of: deployment)
+        if self.json { try Output.json(ApplyResult(deployment: deployment, results: rows)) }
+        try watcher.requireOwnOutcome()
+        CommandDeadline.restart()
+        // If no host can have a job's address, no failed run explains why.
+        let warnsFirst = jobs.contains { $0.job.fields[JobField.address.rawValue] != nil }
+        if warnsFirst { client.warnOfMissingPrerequisites(of: jobs) }
+        // Whether a job has failed by now is a matter of chance.
+        if !self.noWait || rows.contains(where: { $0.outcome == .deferred }) {
+            try report.check(rows, of: deployment)
+        }
+        guard !self.noWait else { return }
+        if !warnsFirst { client.warnOfMissingPrerequisites(of: jobs) }
+        Self.warnOfPortErrors(of: jobs, client)
     }
 
     /// Warns about the hosts that cannot open the ports of these jobs.
@@ -74,21 +81,9 @@ struct ApplyOptions: ParsableArguments {
             }.map { ByteEqualString($0.key) })
         guard !keys.isEmpty, let status = try? client.send(EndpointRequest(.status)) else { return }
         let errors = (status.portErrors ?? []).filter { keys.contains(ByteEqualString($0.key)) }
-        for error in errors.prefix(Rollout.maxProgressLines) {
+        for error in errors.prefix(Self.maxPortWarnings) {
             Output.error("warning: \(TerminalSanitizer.sanitize(error.text))")
         }
-    }
-
-    /// Applies job definitions, watches the changed jobs, and prints the table of outcomes.
-    ///
-    /// - Returns: The outcome of each job, and the hints for the jobs that failed, by name.
-    func rollOut(
-        _ jobs: [ApplyRequest.Job], from source: String, onFailure action: FailureAction,
-        _ client: HoldfastClient
-    ) throws -> (result: ApplyResult, hints: [String: String]) {
-        var rollout = try Rollout(jobs, self, onFailure: action, client)
-        try rollout.run(from: source)
-        return (rollout.result, rollout.hints)
     }
 
     static func defaultMinHealthyTime() throws(CommandFailure) -> Duration {
@@ -102,58 +97,5 @@ struct ApplyOptions: ParsableArguments {
                 next: "use a value such as 5s, or 0", exitStatus: .usage)
         }
         return time
-    }
-
-    /// Throws if any job was not applied or is not running.
-    private static func checkResult(
-        _ result: ApplyResult, of jobs: [ApplyRequest.Job], _ hints: [String: String]
-    )
-        throws(CommandFailure)
-    {
-        let failed = result.results.count { $0.outcome == .failed }
-        let unknown = result.results.count { $0.outcome == .unknown }
-        guard failed + unknown > 0 else {
-            let notRunning = result.results.filter { $0.runs == false }
-            let deferred = result.results.filter { $0.outcome == .deferred }
-            let unapplied =
-                Formatting.count(deferred.count, "job") + (deferred.count == 1 ? " was" : " were")
-                + " not applied"
-            guard let first = notRunning.first else {
-                guard let row = deferred.first else { return }
-                let key = row.waitingFor ?? row.key
-                throw CommandFailure(
-                    summary: unapplied, why: "\(row.key) was \(row.error ?? "")",
-                    next: hints[key]
-                        ?? "see 'holdfast show \(shell: key)', then run this command again",
-                    exitStatus: .negative)
-            }
-            let key = first.key
-            let reverted = result.results.count { $0.reverted == true }
-            guard reverted == 0 else {
-                throw CommandFailure(
-                    summary: "\(Formatting.count(notRunning.count, "job")) failed, and "
-                        + "\(reverted) \(reverted == 1 ? "change was" : "changes were") reverted",
-                    why: "\(first.key) \(first.note ?? "")",
-                    next: "fix the jobs file or the program, and apply it again",
-                    exitStatus: .negative)
-            }
-            throw CommandFailure(
-                summary: "\(Formatting.count(notRunning.count, "job")) "
-                    + (notRunning.count == 1 ? "was applied but is" : "were applied but are")
-                    + " not running" + (deferred.isEmpty ? "" : ", and \(unapplied)"),
-                why: (notRunning.count == 1 ? "" : "for example, ")
-                    + "\(first.key) \(first.note ?? "")",
-                next: hints[first.key]
-                    ?? "run 'holdfast show \(shell: key)' for the cause and the job's last output",
-                exitStatus: .negative)
-        }
-        throw CommandFailure(
-            summary: "some jobs may not have been applied",
-            why: "\(failed) failed and \(unknown) with unknown outcome, "
-                + "out of \(result.results.count)",
-            next: jobs.contains { $0.ifRevision != nil }
-                ? "check the current revision with 'holdfast revisions' before you try again"
-                : "run the command again; jobs that were already applied are not affected",
-            exitStatus: failed > 0 ? .negative : .temporary)
     }
 }

@@ -110,3 +110,10 @@ struct DiffCommand: ParsableCommand {
         }
     }
 }
+
+extension KeyDocument {
+    /// Returns whether replacing the definition `old` by `new` restarts this job's run.
+    fileprivate func isRestarted(from old: JobSpec?, to new: JobSpec) -> Bool {
+        self.host != nil && old?.isInterrupted(by: new) == true
+    }
+}

@@ -67,7 +67,7 @@ struct GetCommand: ParsableCommand {
         if let number = self.revision, let key = try self.keys.first.map({ try Key($0.prefix) }) {
             let list = try self.connection.client().revisionList(of: key.text)
             return self.printYAML([
-                (key, try list.revision(number, of: key).job.storedSpec(of: key))
+                (key, try list.job(inRevision: number, of: key).storedSpec(of: key))
             ])
         }
         let documents = try self.fetchDocuments(self.connection.client())

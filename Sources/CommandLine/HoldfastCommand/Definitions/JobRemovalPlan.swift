@@ -4,8 +4,9 @@ internal import HoldfastCore
 internal import HoldfastRecords
 internal import HoldfastSpec
 
-/// The jobs that `--prune` or `--auto-revert` deletes, and those that it keeps because they are
-/// still needed.
+/// The jobs that `--prune` deletes, and those that it keeps because they are still needed.
+///
+/// The cluster checks the needs again before each deletion.
 struct JobRemovalPlan {
     /// A job, with the revision that it must still have when it is deleted (C25).
     struct Job: Hashable {
@@ -13,9 +14,7 @@ struct JobRemovalPlan {
         var revision: UInt64
     }
 
-    private static let batchSize = 500
-
-    var deleted: [Job] = []
+    private(set) var deleted: [Job] = []
     private(set) var kept: [(key: String, reason: String)] = []
 
     /// Plans the deletion of jobs.
@@ -24,7 +23,7 @@ struct JobRemovalPlan {
     ///   - candidates: The jobs to delete if nothing needs them.
     ///   - keys: All keys of the cluster, with their definitions.
     ///   - replaced: The jobs whose `depends_on` in the cluster is about to be replaced.
-    init(_ candidates: [Job], among keys: [KeyDocument], replaced: Set<ByteEqualString> = []) {
+    private init(_ candidates: [Job], among keys: [KeyDocument], replaced: Set<ByteEqualString>) {
         guard !candidates.isEmpty else { return }
         var removable = Set(candidates.map { ByteEqualString($0.key) })
         var reasons: [ByteEqualString: String] = [:]
@@ -105,27 +104,6 @@ struct JobRemovalPlan {
                 "warning: \(TerminalSanitizer.shellQuote(key)) is not pruned: "
                     + TerminalSanitizer.sanitize(reason))
         }
-    }
-
-    /// Deletes the jobs, except those that were changed or have got a task in the meantime.
-    ///
-    /// The key of each deleted job is added to `deleted`, even if a later request fails.
-    func execute(
-        _ client: HoldfastClient, deleted: inout [String]
-    ) throws(APIFailure) -> BulkJobDeletionResult {
-        var result = BulkJobDeletionResult()
-        for start in stride(from: 0, to: self.deleted.count, by: Self.batchSize) {
-            let batch = self.deleted[start...].prefix(Self.batchSize)
-            let request = BulkJobDeletionRequest(
-                keys: batch.map(\.key), ifRevisions: batch.map(\.revision), ifIdle: true)
-            let part = try client.send(try EndpointRequest(.deleteJobs, body: request))
-            let others = Set(
-                (part.failures.map(\.key) + part.unknownKeys).map(ByteEqualString.init))
-            deleted += request.keys.dropLast(max(0, part.notAttempted))
-                .filter { !others.contains(ByteEqualString($0)) }
-            result.add(part)
-        }
-        return result
     }
 }
 

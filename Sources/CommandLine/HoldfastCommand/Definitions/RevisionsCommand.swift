@@ -13,9 +13,9 @@ struct RevisionsCommand: ParsableCommand {
         discussion: """
             A revision is 'good' if it has run well at least once, 'failed' if it has only \
             failed, and 'untested' otherwise. CHANGES has the old and the new value of each field that \
-            differs from the revision above. A definition that is applied again moves to the end and gets a new number.
+            differs from the revision above. A definition that is applied again gets a new number.
 
-            Ten earlier revisions are kept, and the last good one is always among them. The \
+            Ten earlier revisions are kept, and the one that 'undo' restores is always among them. The \
             revisions of a deleted job are kept for 30 days.
 
             EXIT STATUS:
@@ -52,10 +52,7 @@ struct RevisionsCommand: ParsableCommand {
         var previous: JobSpec?
         for revision in list.revisions.reversed() {
             let spec = try? revision.job?.spec(of: self.key)
-            var changes = revision.job == nil ? ["(too large to keep)"] : []
-            if revision.job != nil, spec == nil {
-                changes = ["(needs a newer version of Holdfast)"]
-            }
+            var changes = spec == nil ? ["(needs a newer version of Holdfast)"] : []
             if let previous, let spec {
                 changes = JobDifference(
                     from: previous, to: spec, hidesEnvironment: !self.environment.showEnv

@@ -64,6 +64,7 @@ struct PsCommand: ParsableCommand {
         var isEmpty = true
         var hints: [String] = []
         var unknown: [KeyDocument] = []
+        var hasDeployment = false
         let only = self.patterns.count == 1 ? self.patterns.first : nil
         try client.forEachPage(matching: only, in: states, withJobs: self.json) { page in
             let keys = page.filter { key in
@@ -79,6 +80,7 @@ struct PsCommand: ParsableCommand {
             }
             guard !keys.isEmpty else { return }
             isEmpty = false
+            hasDeployment = hasDeployment || keys.contains { $0.deployment != nil }
             for key in keys where self.failed && hints.count < Self.maxHints {
                 hints += key.last?.hint(for: key.key).map { ["hint: \(key.key): \($0)"] } ?? []
             }
@@ -88,6 +90,12 @@ struct PsCommand: ParsableCommand {
         if self.json {
             try Output.json(KeyList(keys: all))
             JobRedactionNotice.printNotice(all)
+        }
+        if hasDeployment, let status = try? client.send(EndpointRequest(.status)) {
+            hints += (status.deployments ?? []).map { "holdfast: \($0.summary)" }
+            hints += (status.mixedPools ?? []).prefix(Self.maxHints).map {
+                "warning: the instances of \($0) are on different releases; see 'holdfast status'"
+            }
         }
         for hint in hints { Output.error(TerminalSanitizer.sanitize(hint)) }
         for key in unknown { try key.requireReadable("the list is incomplete") }
@@ -149,7 +157,7 @@ struct PsCommand: ParsableCommand {
         }
         if let address = key.address { notes.append("address \(address)") }
         if let ports = key.portsText { notes.append("port \(ports)") }
-        notes += [key.statusText, key.description].compactMap(\.self)
+        notes += [key.statusText, key.description, key.deployment?.text].compactMap(\.self)
         return notes.joined(separator: "; ")
     }
 }

@@ -74,6 +74,12 @@ struct StatusCommand: ParsableCommand {
         var rows = status.problems.flatMap { [("problem", $0.text), ("hint", $0.hint)] }
         rows += status.missing.map { ("missing", $0.text) }
         rows += status.warnings.map { ("warning", $0) }
+        rows += (status.deployments ?? []).map {
+            (
+                "deployment",
+                TerminalSanitizer.sanitize(String($0.summary.trimmingPrefix("deployment ")))
+            )
+        }
         rows += status.prerequisites?.rows(seeAll: "holdfast status --json") ?? []
         rows += [
             ("jobs", Self.describeJobs(status.jobs)),

@@ -1,9 +1,10 @@
 internal import ArgumentParser
-internal import Glibc
 internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
+internal import HoldfastJSON
 internal import HoldfastRecords
+internal import HoldfastSpec
 
 /// The jobs that the names, patterns and templates of a command line select.
 struct JobSelection {
@@ -92,13 +93,18 @@ struct JobSelection {
     }
 
     /// Acts on the jobs in turn, each with its own timeout, and stops at the first failure.
-    func forEachUntilFailure(_ body: (Key) throws -> Void) throws {
-        for (index, key) in self.keys.enumerated() {
+    ///
+    /// `body` receives only the first of the jobs that `group` maps to the same name.
+    func forEachUntilFailure(grouping group: (Key) -> Key = { $0 }, _ body: (Key) throws -> Void)
+        throws
+    {
+        var done = Set<Key>()
+        for (index, key) in self.keys.enumerated() where done.insert(group(key)).inserted {
             if index > 0 { CommandDeadline.restart() }
             do {
                 try body(key)
             } catch {
-                let rest = self.keys.dropFirst(index + 1).map(\.text)
+                let rest = self.keys.filter { !done.contains(group($0)) }.map(\.text)
                 if !rest.isEmpty {
                     Output.error("holdfast: did not \(self.verb) \(Formatting.names(rest))")
                 }
@@ -147,39 +153,12 @@ extension HoldfastClient {
             )
         }.sorted { $0.order < $1.order }.map(\.job)
     }
+}
 
-    /// Throws if the run in `document`, or a later one, has failed.
-    func requireNoFailure(since document: KeyDocument) throws {
-        let status = try self.wait { try await $0.describe(document.key, stale: true) }
-        guard let run = document.token.flatMap(status.failure) else { return }
-        throw CommandFailure(
-            summary: "job '\(document.key)' failed",
-            why: "it did not stay running: \(Formatting.outcome(run))",
-            next: "run 'holdfast show \(shell: document.key)' for the cause", exitStatus: .negative)
-    }
-
-    /// Throws if a job that has just become ready does not stay so for the minimum healthy time.
-    func requireStable(_ document: KeyDocument) throws {
-        guard document.phase == .running, let token = document.token else { return }
-        let time = try ApplyOptions.defaultMinHealthyTime()
-        CommandDeadline.extend(toLeave: time)
-        var tracker = RolloutTracker(
-            [.init(document.key, above: token - 1)], minHealthyTime: time, timeout: nil)
-        var status = document
-        let start = ContinuousClock.now
-        while true {
-            if let outcome = tracker.update([document.key: status], at: start.duration(to: .now))
-                .first
-            {
-                guard !outcome.isSuccess else { return }
-                throw CommandFailure(
-                    summary: "job '\(document.key)' failed", why: "it \(outcome.text)",
-                    next: outcome.hint
-                        ?? "run 'holdfast show \(shell: document.key)' for the cause",
-                    exitStatus: .negative)
-            }
-            usleep(100_000)
-            status = try self.wait { try await $0.describe(document.key, stale: true) }
-        }
+extension KeyDocument {
+    /// Whether the job has `restart: never`, which even a redacted definition shows.
+    var neverRestarts: Bool {
+        self.timeZone == nil && self.tasks == nil
+            && self.job?.fields[JobField.restart.rawValue]?["policy"] == .string("never")
     }
 }

@@ -95,8 +95,30 @@ private struct RequestedMove {
         if self.waitOptions.json { try Output.json(document) }
         guard !self.waitOptions.noWait else { return }
         try self.check(document, from: before, token: token)
-        if document.token != token { try client.requireStable(document) }
+        if document.token != token { try self.requireStable(document, client) }
         try RunLocationPrinter.showOutcome(document, quiet: self.waitOptions.json, isNamed: isNamed)
+    }
+
+    /// Throws if a run that has just become ready fails within the minimum healthy time.
+    private func requireStable(_ document: KeyDocument, _ client: HoldfastClient) throws {
+        guard document.phase == .running, let token = document.token else { return }
+        let time = try ApplyOptions.defaultMinHealthyTime()
+        CommandDeadline.extend(toLeave: time)
+        let end = ContinuousClock.now + time
+        while ContinuousClock.now < end {
+            usleep(100_000)
+            let status = try client.wait { try await $0.describe(document.key, stale: true) }
+            // A lost host or an operator's signal is no fault of the job.
+            guard let run = status.last, run.token >= token, run.failed, run.interrupted != true,
+                run.afterSignal != true
+            else { continue }
+            throw CommandFailure(
+                summary: "job '\(self.key)' failed",
+                why: "it did not stay running: \(Formatting.outcome(run))",
+                next: run.hint(for: document.key)
+                    ?? "run 'holdfast show \(shell: self.key)' for the cause",
+                exitStatus: .negative)
+        }
     }
 
     private func move(_ client: HoldfastClient, from token: Token) throws -> KeyDocument {

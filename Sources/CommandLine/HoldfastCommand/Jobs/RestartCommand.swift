@@ -1,4 +1,5 @@
 internal import ArgumentParser
+internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastRecords
@@ -16,16 +17,19 @@ struct RestartCommand: ParsableCommand {
             30s for a run that is still within its 'stop.grace' or 'ready.timeout'.
 
             Several jobs are restarted in turn, until one fails, and each line begins with the \
-            job's name. An instance must stay ready for 5s before the next one stops, except with \
-            --no-wait. A pattern or a template does not select a job that is stopped, has finished, \
-            or has 'restart: never'.
+            job's name. The cluster restarts the instances of a pool as a deployment: each must stay \
+            ready for 5s before the next one stops, even after Ctrl-C or with --no-wait. A pattern \
+            or a template does not select a job that is stopped, has finished, or has 'restart: never'.
+
+            A job that a deployment is changing is not restarted, and neither is a running migration.
 
             EXIT STATUS:
               0   The job is running, or is scheduled for its next tick.
-              1   The job failed.
+              1   The job failed, or must not be restarted now.
               3   The job was not running when --timeout expired.
               4   The job does not exist.
               69  There is no quorum, or the agent is unreachable.
+              75  The outcome is unknown.
 
             EXAMPLES:
               # Restart a job and wait until it is running.
@@ -47,19 +51,49 @@ struct RestartCommand: ParsableCommand {
             ![.finished, .stopped].contains($0.phase) && !$0.neverRestarts
         }
         jobs.sortRunningJobsLast()
-        let last = Dictionary(jobs.keys.map { ($0.template ?? $0, $0) }) { $1 }
-        var restarted: [KeyDocument] = []
-        try jobs.forEachUntilFailure { key in
-            for earlier in restarted { try client.requireNoFailure(since: earlier) }
+        let pools = Dictionary(grouping: jobs.keys) { $0.template ?? $0 }
+        try jobs.forEachUntilFailure(grouping: { $0.template ?? $0 }) { key in
+            if let pool = key.template, let instances = pools[pool], instances.count > 1 {
+                return try self.restart(instances, of: pool, client)
+            }
             let document = try client.start(
                 key, "restart", self.waitOptions, with: EndpointRequest(.restartJob, key.text))
-            if self.waitOptions.json { try Output.json(document) }
-            guard !self.waitOptions.noWait else { return }
-            try RunLocationPrinter.showOutcome(
-                document, quiet: self.waitOptions.json, isNamed: !jobs.isSingle)
-            guard last[key.template ?? key] != key else { return restarted.removeAll() }
-            try client.requireStable(document)
-            restarted.append(document)
+            try self.show(document, isNamed: !jobs.isSingle)
         }
+    }
+
+    private func show(_ document: KeyDocument, isNamed: Bool) throws {
+        if self.waitOptions.json { try Output.json(document) }
+        guard !self.waitOptions.noWait else { return }
+        try RunLocationPrinter.showOutcome(document, quiet: self.waitOptions.json, isNamed: isNamed)
+    }
+
+    private func restart(_ instances: [Key], of pool: Key, _ client: HoldfastClient) throws {
+        let options = DeploymentOptions(
+            timeoutSeconds: self.waitOptions.limit?.inSeconds,
+            minHealthySeconds: try ApplyOptions.defaultMinHealthyTime().inSeconds)
+        let request = RestartRequest(keys: instances.map(\.text), options: options)
+        var watcher = try DeploymentWatcher(of: "the restart of \(pool)", client) {
+            try await $0.call(EndpointRequest(.restartJobs, body: request))
+        }
+        try watcher.follow(waits: !self.waitOptions.noWait, remedy: nil) { rows, _ in
+            for row in rows where row.runs == true || self.waitOptions.noWait {
+                // The job has worked, whatever has happened since.
+                if let status = row.status { try? self.show(status, isNamed: true) }
+            }
+        }
+        try watcher.requireOwnOutcome()
+        guard watcher.deployment.state == .failed else { return }
+        let rest = watcher.rows.filter { $0.outcome == .deferred }.map(\.key)
+        if !rest.isEmpty { Output.error("holdfast: did not restart \(Formatting.names(rest))") }
+        let failed = watcher.rows.first { $0.runs == false }
+        let key = failed?.key ?? watcher.deployment.failedJob ?? instances[0].text
+        throw CommandFailure(
+            summary: failed == nil ? "cannot restart '\(key)'" : "job '\(key)' failed",
+            why: failed.map { "it " + DeploymentReport.failure($0) } ?? watcher.deployment.failure
+                ?? "",
+            next: failed?.failedRun?.hint(for: key)
+                ?? "run 'holdfast show \(shell: key)' for the cause",
+            exitStatus: .negative)
     }
 }

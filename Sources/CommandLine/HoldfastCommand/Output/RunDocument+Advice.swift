@@ -8,6 +8,9 @@ extension RunDocument {
             || self.cause == .notReady
     }
 
+    /// Whether the run ended by itself with an exit code that counts as success.
+    var hasSucceeded: Bool { self.exitReason == .exited && self.cause == nil && !self.failed }
+
     /// The next step for a run that Holdfast or the kernel ended, or `nil` if none is known.
     func hint(for key: String) -> String? {
         let logs = "'holdfast logs \(shell: key) --run \(shell: self.token)'"

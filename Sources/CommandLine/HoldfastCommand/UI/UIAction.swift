@@ -61,14 +61,11 @@ enum UIAction: String, CaseIterable {
         case .deleteFailed:
             return "Deleted \(try await Self.changeFailedTasks(of: key, .deleteTask, client))."
         case .rollBack:
-            let list = try await client.revisions(of: key)
-            let job = try list.restoration(of: UInt64(detail) ?? 0, of: Key(key))
-            guard let error = try await client.apply([job]).results.first?.error else {
-                return "Restored revision \(detail) of '\(key)'. Change its jobs file too."
-            }
-            throw CommandFailure(
-                summary: "cannot roll back '\(key)'", why: error,
-                next: "check the revisions, and try again", exitStatus: .negative)
+            let request = UndoRequest(keys: [key], revision: UInt64(detail) ?? 0)
+            let number = try await client.call(EndpointRequest(.undoJobs, body: request)).deployment
+                .number
+            return
+                "Deployment \(number) restores revision \(detail) of '\(key)'. Change its jobs file too."
         case .silence:
             _ = try await client.call(
                 EndpointRequest(.silence, key).with(.silenceDuration, .seconds(3600)))

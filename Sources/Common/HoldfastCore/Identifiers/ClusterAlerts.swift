@@ -11,12 +11,18 @@ package enum ClusterAlerts {
         case diskSlow = "disk-slow"
         case invalidConfiguration = "config-invalid"
         case wrongClock = "clock-wrong"
+        case deploymentFailed = "deployment-failed"
+
+        /// Whether the problem concerns the whole cluster, and not one host.
+        private var isGlobal: Bool {
+            self == .noFailureTolerated || self == .storeOutage || self == .deploymentFailed
+        }
 
         /// Returns the name of the alert about this problem, such as `.cluster/host-down/h2`.
         ///
         /// `host` is ignored for a problem of the whole cluster.
         package func key(of host: HostName) -> Key {
-            let suffix = self == .noFailureTolerated || self == .storeOutage ? "" : "/\(host)"
+            let suffix = self.isGlobal ? "" : "/\(host)"
             return ClusterAlerts.key(ClusterAlerts.prefix + self.rawValue + suffix)
         }
     }

@@ -31,12 +31,14 @@ package struct BucketName: Hashable, Comparable, Sendable, CustomStringConvertib
     package static let addresses = BucketName(unchecked: ".addresses")
     /// The internal bucket for the move that has the turn of each pool (C32).
     package static let turns = BucketName(unchecked: ".turns")
+    /// The internal bucket for the ledger of deployments (C33).
+    package static let deployments = BucketName(unchecked: ".deployments")
 
     /// The internal buckets that contain key-value entries.
     fileprivate static let internalBuckets = [
         Self.sequences, Self.invitations, Self.jobRevisions, Self.alerts, Self.runs, Self.tasks,
         Self.silences, Self.hostProblems,
-        Self.permits, Self.addresses, Self.turns,
+        Self.permits, Self.addresses, Self.turns, Self.deployments,
     ]
 
     /// Whether the bucket is internal to Holdfast.

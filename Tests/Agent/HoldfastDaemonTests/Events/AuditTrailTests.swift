@@ -13,7 +13,7 @@ import Testing
 struct AuditTrailTests {
     @Test("An apply records each key that it changed, and no other key")
     func changedKeys() throws {
-        let host = try SingleHostCluster()
+        let host = try SingleHostCluster(fakeGuard: FakeGuard())
         let keys = try (0..<200).map { try Key("job-\($0)") }
         let jobs = keys.map { ($0, JobSpec(command: ["/bin/true"], start: .onDemand)) }
         let changed = [jobs[0], (keys[1], JobSpec(command: ["/bin/false"], start: .onDemand))]
@@ -21,8 +21,8 @@ struct AuditTrailTests {
             let service = SingleHostCluster.services(of: client)
             var records: [AuditRecord] = []
             let auditor = Auditor { records.append($0) }
-            service.jobs.apply(jobs, auditor: auditor) { _ in
-                service.jobs.apply(changed, auditor: auditor) { _ in promise.succeed(records) }
+            service.apply(jobs, auditor: auditor) { _ in
+                service.apply(changed, auditor: auditor) { _ in promise.succeed(records) }
             }
         }
         #expect(records.count == 201 && Set(records.dropLast().map(\.key)) == Set(keys))
@@ -32,12 +32,12 @@ struct AuditTrailTests {
 
     @Test("A change is recorded even if its client disconnects, but a rejected one is not")
     func disconnectedClient() throws {
-        let host = try SingleHostCluster()
+        let host = try SingleHostCluster(fakeGuard: FakeGuard())
         let (key, missing) = (try Key("job"), try Key("missing"))
         let record: AuditRecord = try host.run { client, promise in
             let service = SingleHostCluster.services(of: client)
             let auditor = Auditor { promise.succeed($0) }
-            service.jobs.apply([(key, JobSpec(command: ["/bin/true"]))]) { _ in
+            service.apply([(key, JobSpec(command: ["/bin/true"]))]) { _ in
                 service.jobs.stop(missing, wait: nil, auditor: auditor) { _ in
                     let disconnect = service.jobs.stop(key, wait: .seconds(60), auditor: auditor) {
                         _ in

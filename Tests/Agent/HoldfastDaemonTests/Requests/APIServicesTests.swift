@@ -100,12 +100,12 @@ struct APIServicesTests {
 
     @Test("An apply of more jobs than its concurrency limit creates and reports each job")
     func largeApply() throws {
-        let host = try SingleHostCluster()
+        let host = try SingleHostCluster(fakeGuard: FakeGuard())
         let job = JobSpec(command: ["/bin/true"], start: .onDemand)
         let jobs = try (0..<300).map { (try Key("job-\($0)"), job) }
         let (rows, listed): ([ApplyResult.JobResult], Int) = try host.run { client, promise in
             let service = SingleHostCluster.services(of: client)
-            service.jobs.apply(jobs) { result in
+            service.apply(jobs) { result in
                 service.jobs.list(KeyPageBounds(limit: 1000)) { list in
                     promise.completeWith(
                         result.flatMap { applied in list.map { (applied.results, $0.keys.count) } }
@@ -119,9 +119,9 @@ struct APIServicesTests {
         try host.shutDown()
     }
 
-    @Test("A canceled apply leaves its remaining jobs unchanged")
+    @Test("An apply that is canceled before its commit changes no job")
     func canceledApply() throws {
-        let host = try SingleHostCluster()
+        let host = try SingleHostCluster(fakeGuard: FakeGuard())
         func jobs(_ command: String) throws -> [(Key, JobSpec)] {
             try (0..<300).map {
                 (try Key("job-\($0)"), JobSpec(command: [command], start: .onDemand))
@@ -130,8 +130,8 @@ struct APIServicesTests {
         let (old, new) = (try jobs("/bin/false"), try jobs("/bin/true"))
         let rows: [ApplyResult.JobResult] = try host.run { client, promise in
             let service = SingleHostCluster.services(of: client)
-            service.jobs.apply(old) { _ in promise.succeed([]) }()
-            service.jobs.apply(new) { result in
+            service.apply(old) { _ in }()
+            service.apply(new) { result in
                 promise.completeWith(result.map(\.results).mapError { $0 as any Error })
             }
         }
@@ -141,14 +141,14 @@ struct APIServicesTests {
 
     @Test("One list request finds the few keys in a given state among many keys")
     func filterByState() throws {
-        let host = try SingleHostCluster()
+        let host = try SingleHostCluster(fakeGuard: FakeGuard())
         let others = try (0..<200).map {
             (try Key("job-\($0)"), JobSpec(command: ["/bin/true"]))
         }
         let stopped = (try Key("last"), JobSpec(command: ["/bin/true"], start: .onDemand))
         let list: KeyList = try host.run { client, promise in
             let service = SingleHostCluster.services(of: client)
-            service.jobs.apply(others + [stopped]) { _ in
+            service.apply(others + [stopped]) { _ in
                 service.jobs.list(KeyPageBounds(limit: 1), states: [.stopped]) {
                     promise.completeWith($0.mapError { $0 as any Error })
                 }
@@ -213,7 +213,9 @@ struct APIServicesTests {
         "A user cannot read output from a job's previous user or from before its deletion",
         arguments: [false, true], [false, true])
     func previousOutputIsHidden(isDeleted: Bool, follow: Bool) throws {
-        let (host, logs, key) = (try SingleHostCluster(), try LogFixture(), try Key("job"))
+        let (host, logs, key) = (
+            try SingleHostCluster(fakeGuard: FakeGuard()), try LogFixture(), try Key("job")
+        )
         for (token, text) in [(5, "hidden\n"), (9, "shown\n")] as [(UInt64, String)] {
             try logs.write(text, to: try logs.startRun(token))
         }

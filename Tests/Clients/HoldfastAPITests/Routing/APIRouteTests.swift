@@ -20,11 +20,14 @@ struct APIRouteTests {
         let key = "billing worker/ä"
         let wait = Duration.seconds(30)
 
-        let body = ApplyRequest(jobs: [.init(key: key, job: Self.job)])
+        let body = ApplyRequest(
+            jobs: [.init(key: key, job: Self.job)], options: .init(minHealthySeconds: 0))
         let applied = try server.call(EndpointRequest(.applyJobs, body: body))
-        var created = ApplyResult.JobResult(key: key, outcome: .created)
-        created.revision = 1
-        #expect(applied.results == [created])
+        #expect(applied.results.map(\.key) == [key] && applied.results[0].outcome == .created)
+        let number = "\(applied.deployment.number)"
+        #expect(
+            try server.call(EndpointRequest(.getDeployment, number).with(.wait, wait)).state
+                == .succeeded)
         let status = try server.call(EndpointRequest(.getKey, key).with(.wait, wait))
         #expect(status.host == "h1" && status.pid == 4121 && status.basis == .consistent)
         #expect(try server.call(.listKeys).keys.map(\.key) == [key])

@@ -15,7 +15,8 @@ struct PermissionTests {
     private static let state = [
         "GET /healthz", "GET /readyz", "GET /v1/openapi.json", "GET /v1/status", "GET /v1/hosts",
         "GET /v1/events", "GET /v1/events?since=1", "GET /v1/events?follow", "GET /v1/keys",
-        "GET /v1/keys/k", "GET /v1/keys/k/runs", "GET /v1/keys/k/logs", "GET /v1/keys/k/logs?parts",
+        "GET /v1/keys/k", "GET /v1/keys/k/runs", "GET /v1/deployments/1",
+        "GET /v1/deployments/1/jobs", "GET /v1/keys/k/logs", "GET /v1/keys/k/logs?parts",
         "GET /v1/timers", "GET /v1/audit", "GET /v1/keys/k/next", "GET /v1/keys/k/why?at=02:30",
         "GET /v1/keys/k/history",
         "GET /v1/sequences", "GET /v1/sequences/s", "GET /v1/sequences/s/map?number=1",
@@ -40,6 +41,7 @@ struct PermissionTests {
     /// Requests that change jobs, values or placement.
     private static let changes = [
         #"PUT /v1/jobs {"jobs":[]}"#, #"POST /v1/keys/k/run {"command":["/bin/true"]}"#,
+        #"POST /v1/undo {"keys":["k"]}"#, #"POST /v1/restart {"keys":["other"]}"#,
         "POST /v1/keys/k/start", "POST /v1/keys/k/restart", "POST /v1/keys/k/stop",
         "POST /v1/keys/k/move",
         "POST /v1/keys/k/reload", "POST /v1/keys/k/signal?signal=HUP", "POST /v1/keys/k/attach",

@@ -144,12 +144,20 @@ enum EncodingSamples {
         }.sorted { $0.host < $1.host },
         leaseDuration: .seconds(6))
 
+    private static var steps: [KeyRecordChange] {
+        let actions: [DeploymentStep.Action] = [
+            .stage(DeploymentTarget(plain, set: "h1:/jobs.yaml"), .init()), .revert(.delete),
+            .promote(.init()),
+            .takeTurn(7), .close(isDelivered: false, isCommitted: true),
+        ]
+        return
+            (actions.map { DeploymentStep(4, $0) } + [.judge(KeyRecord(), .failed, "is stopped")])
+            .map { .deploy($0, at: time) }
+    }
+
     static let changes: [KeyRecordChange] =
-        [
-            .update(
-                JobUpdate(plain, set: "h1:/jobs.yaml", replacing: 3, above: 2), request: nonce,
-                at: WallTime(milliseconds: 5)),
-            .update(JobUpdate(nil, replacing: 3), request: nonce, at: WallTime(milliseconds: 5)),
+        steps + [
+            .remove(request: nonce, revision: 3),
             .declare(full, request: nonce), .run(plain, request: nonce), .remove(request: nonce),
             .start(request: nonce, at: time), .stop(request: nonce),
             .restart(request: nonce, at: time),

@@ -43,7 +43,7 @@ struct RecordEncodingTests {
     @Test("An entry with an oversized value is rejected")
     func rejectsOversizedValue() {
         var record = EntryRecord()
-        record.value = [UInt8](repeating: 1, count: Limits.entryBytes + 1)
+        record.value = [UInt8](repeating: 1, count: Limits.revisionHistoryBytes + 1)
         let bytes = record.bytes
         #expect(throws: WireFormatError.tooLarge) { try EntryRecord(bytes: bytes) }
     }

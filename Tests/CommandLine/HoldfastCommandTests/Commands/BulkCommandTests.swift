@@ -65,41 +65,27 @@ struct BulkCommandTests {
     }
 
     @Test(
-        "apply splits a large file into several requests and reports the jobs that failed",
+        "apply splits a large file into several requests and changes nothing before the last",
         .gateOnly)
     func applyInBatches() throws {
         let keys = (10_000..<25_000).map { "load-\($0)" }
-        let file = "version: 1\njobs:\n" + keys.map { "  \($0): {command: [a]}\n" }.joined()
-        /// Applies the file to an agent that loses its quorum after `capacity` jobs.
-        func apply(capacity: Int) throws -> (CommandOutput, createdCount: Int) {
-            let server = try TestServer()
-            defer { server.stop() }
-            let createdCount = Mutex(0)
-            server.override(.applyJobs) { request in
-                request.decode { body in
-                    guard createdCount.withLock({ $0 }) + body.jobs.count <= capacity else {
-                        throw APIFailure.noQuorum("cannot apply the jobs", reachable: 1, of: 3)
-                    }
-                    createdCount.withLock { $0 += body.jobs.count }
-                    let results = body.jobs.map {
-                        ApplyResult.JobResult(key: $0.key, outcome: .created)
-                    }
-                    request.reply(.success(ApplyResult(results: results)))
-                }
-            }
-            let output = try CommandOutput.runCLI(
-                ["apply", "-", "--no-wait"], socket: server.socket, input: file)
-            return (output, createdCount.withLock { $0 })
-        }
-        let (complete, totalCount) = try apply(capacity: .max)
-        #expect(complete.status == 0 && totalCount == keys.count, "\(complete.errorOutput)")
-        let (partial, createdCount) = try apply(capacity: 12_000)
-        let rows = partial.output.split(separator: "\n").dropFirst()
-        #expect(partial.status == 1 && rows.count == keys.count)
-        #expect(createdCount > 0 && createdCount == rows.count { $0.contains("created") })
+        let file =
+            "version: 1\njobs:\n"
+            + keys.map { "  \($0): {command: [a], start: on-demand}\n" }.joined()
+        let server = try TestServer()
+        defer { server.stop() }
+        // Only the agent can find that the last job has the port of another one.
+        try server.apply(
+            ["other"], #"{"command": ["a"], "start": "on-demand", "socket": "/tmp/s"}"#)
+        let refused = try CommandOutput.runCLI(
+            ["apply", "-"], socket: server.socket,
+            input: file + "  zz: {command: [a], socket: /tmp/s}\n")
+        #expect(refused.status == 65, "\(refused.errorOutput)")
+        #expect(try server.call(EndpointRequest(.getKey, keys[0])).desiredState == .absent)
+        let complete = try CommandOutput.runCLI(["apply", "-"], socket: server.socket, input: file)
+        #expect(complete.status == 0, "\(complete.errorOutput)")
         #expect(
-            partial.errorOutput.contains("\(keys.count - createdCount) failed"),
-            "\(partial.errorOutput)")
+            complete.output.split(separator: "\n").count { $0.contains("created") } == keys.count)
     }
 
     @Test("delete reports an unknown literal key and still deletes the others")

@@ -62,7 +62,7 @@ final class DeploymentTests {
         #expect(try self.run("diff --prune d/a.yaml", status: 2).hasPrefix("a2  (deleted)\nhold"))
         try self.run("apply --prune d/a.yaml", status: 64)
         let output = try self.run("apply --prune --yes --json ./d/../d/a.yaml")
-        #expect(output.filter { !$0.isWhitespace }.contains(#""pruned":["a2"]"#))
+        #expect(output.filter { !$0.isWhitespace }.contains(#""key":"a2","outcome":"deleted""#))
         #expect(try self.keys() == ["a1", "a3", "b", "c", "once"])
 
         try FileManager.default.removeItem(atPath: self.directory + "/d/a.yaml")
@@ -106,9 +106,14 @@ final class DeploymentTests {
         #expect(try self.keys() == ["busy", "db", "web"])
 
         // The agent checks again, in case the client's list was out of date.
-        let request = BulkJobDeletionRequest(keys: ["busy"], ifRevisions: [1], ifIdle: true)
-        let result = try self.server.call(EndpointRequest(.deleteJobs, body: request))
-        #expect(result.failures.map(\.error.cause) == ["the queue has unfinished tasks"])
+        var request = ApplyRequest(jobs: [])
+        request.prune = [.init(key: "busy"), .init(key: "db")]
+        let number =
+            "\(try self.server.call(EndpointRequest(.applyJobs, body: request)).deployment.number)"
+        try self.server.call(EndpointRequest(.getDeployment, number).with(.wait, .seconds(30)))
+        #expect(
+            try self.server.call(EndpointRequest(.listDeploymentJobs, number)).jobs.map(\.error)
+                == ["the queue has unfinished tasks", "'web' depends on it"])
     }
 
     @Test("Conflicts between files name both files")
@@ -138,6 +143,82 @@ final class DeploymentTests {
         #expect(try self.run("revisions y").hasSuffix("set: example.com/ops/jobs:prod/a.yaml\n"))
     }
 
+    @Test("undo goes back one release at a time, with the instances that it has added or removed")
+    func repeatedUndo() throws {
+        func pool() throws -> String {
+            try self.keys().map { key in
+                try self.server.call(EndpointRequest(.getKey, key)).job?.spec().command.last ?? ""
+            }.joined()
+        }
+        for (version, count) in [("a", 2), ("b", 3), ("b", 1), ("a", 2)] {
+            try self.write(
+                "a.yaml", jobs: "{w@: {command: [/bin/echo, \(version)], instances: \(count)}}")
+            try self.run("apply a.yaml")
+        }
+        #expect(try self.run("revisions w@1").split(separator: "\n").count == 5)
+        for expected in ["b", "bbb", "aa"] {
+            try self.run("undo w@")
+            #expect(try pool() == expected)
+        }
+        #expect(try self.run("undo w@", status: 4).contains("no earlier release"))
+    }
+
+    @Test("undo neither splits a pool nor deletes it, whatever else has its template")
+    func undoKeepsPool() throws {
+        try self.write("a.yaml", jobs: "{w@: {instances: 2}}")
+        try self.run("apply a.yaml")
+        try self.run("run w@debug --no-wait -- /bin/true")
+        try self.run("undo w@", status: 4)
+        try self.write("a.yaml", jobs: "{w@: {instances: 3}}")
+        try self.run("apply a.yaml")
+        #expect(try self.run("undo w@1", status: 1).contains("has a later release"))
+        #expect(try self.keys() == ["w@1", "w@2", "w@3", "w@debug"])
+    }
+
+    @Test("A revert deletes only the jobs that its deployment has created")
+    func revertKeepsExistingJobs() throws {
+        let stuck = "{start: automatic, hosts: {require: {gpu: x}}}"
+        try self.run("run once --no-wait -- /bin/true")
+        try self.write("a.yaml", jobs: "{old: {}, first: \(stuck)}")
+        try self.run("apply a.yaml --timeout 200ms", status: 1)
+        try self.write(
+            "b.yaml",
+            jobs: "{gate: {start: automatic, restart: never, hosts: {require: {gpu: x}}}, "
+                + "old: {depends_on: gate}, once: {}, new: {}}")
+        let output = try self.run("apply b.yaml --auto-revert --timeout 200ms", status: 1)
+        #expect(
+            output.contains("once was not reverted") && output.contains("deleted the new job new"))
+        #expect(try self.keys() == ["first", "old", "once"])
+        #expect(try self.run("status").contains("deployment 2 (apply"))
+    }
+
+    @Test("Only the last batch commits, and a later deployment supersedes one that is staging")
+    func batches() throws {
+        let job = try JobDocument(json: #"{"command": ["/bin/true"], "start": "on-demand"}"#)
+        func send(_ key: String, continuing number: UInt64? = nil, more: Bool) throws
+            -> DeploymentDocument
+        {
+            var request = ApplyRequest(jobs: [.init(key: key, job: job)])
+            (request.deployment, request.more) = (number, more)
+            return try self.server.call(EndpointRequest(.applyJobs, body: request)).deployment
+        }
+        let first = try send("a", more: true)
+        #expect(try self.keys().isEmpty && self.run("status").contains("is receiving its jobs"))
+        #expect(try self.run("ps").contains("deployment 1 will create it"))
+        #expect(try self.run("run a -- /bin/true", status: 1).contains("deployment 1 is changing"))
+        _ = try send("b", continuing: first.number, more: false)
+        #expect(try self.keys() == ["a", "b"])
+
+        let second = try send("c", more: true)
+        _ = try send("c", more: false)
+        let failure = #expect(throws: APIFailure.self) {
+            try send("d", continuing: second.number, more: false)
+        }
+        #expect(
+            try failure?.why.contains("later deployment 3") == true
+                && self.keys() == ["a", "b", "c"])
+    }
+
     @Test("A change that names an older revision is refused")
     func staleRevision() throws {
         for number in 1...2 {
@@ -147,8 +228,10 @@ final class DeploymentTests {
         }
         let job = try JobDocument(json: #"{"command": ["/bin/false"]}"#)
         let request = ApplyRequest(jobs: [.init(key: "a", job: job, ifRevision: 1)])
-        let row = try self.server.call(EndpointRequest(.applyJobs, body: request)).results[0]
-        #expect(row.outcome == .failed && row.error?.hasSuffix("now at revision 2") == true)
+        let failure = #expect(throws: APIFailure.self) {
+            try self.server.call(EndpointRequest(.applyJobs, body: request))
+        }
+        #expect(failure?.why.hasSuffix("now at revision 2") == true)
         let deletion = BulkJobDeletionRequest(keys: ["a"], ifRevisions: [1])
         #expect(try self.server.call(EndpointRequest(.deleteJobs, body: deletion)).deleted == 0)
         #expect(try !self.run("revisions a --json").contains("secret"))
@@ -156,26 +239,8 @@ final class DeploymentTests {
     }
 }
 
-@Suite("Choosing revisions and sets")
+@Suite("Choosing sets")
 struct DeploymentChoiceTests {
-    @Test(
-        "undo skips failed revisions, and an automatic revert prefers the previous one",
-        arguments: [
-            ("good failed failed", 1, 1), ("good untested failed", 1, 2), ("good good", 1, 1),
-            ("failed failed good", nil, 2), ("untested good", nil, 1),
-            ("untested failed failed", 1, 2), ("failed", nil, nil),
-        ] as [(String, UInt64?, UInt64?)])
-    func targets(statuses: String, undo: UInt64?, revert: UInt64?) throws {
-        let words = statuses.split(separator: " ").map(String.init)
-        let list = JobRevisionList(
-            revisions: try zip(UInt64(1)..., words).reversed().map { number, word in
-                JobRevisionDocument(
-                    revision: number, current: number == words.count,
-                    status: try #require(.init(rawValue: word)), applied: "", set: nil, job: nil)
-            })
-        #expect(list.undoTarget?.revision == undo && list.revertTarget?.revision == revert)
-    }
-
     @Test(
         "Every form of a Git URL gives the same origin, without credentials",
         arguments: [

@@ -75,7 +75,7 @@ struct JobDeclarationTests {
         let result = try server.call(EndpointRequest(.applyJobs, body: ApplyRequest(jobs: jobs)))
         #expect(result.results.map(\.key) == ["web", "api", "db"])
         let lines = try Self.run(["events", "--json"], on: server).output.split(separator: "\n")
-        let order = lines.filter { $0.contains("apply (create)") }.compactMap { line in
+        let order = lines.filter { $0.contains("job created") }.compactMap { line in
             jobs.map(\.key).first { line.contains("\"\($0)\"") }
         }
         #expect(order == ["db", "api", "web"], "\(lines)")

@@ -11,7 +11,7 @@ struct HiddenEnvironmentTests {
         let server = try TestServer()
         defer { server.stop() }
         let applied = try CommandOutput.runCLI(
-            ["apply", "-", "--no-wait"], socket: server.socket,
+            ["apply", "-", "--min-healthy-time", "0s"], socket: server.socket,
             input: Self.jobsFile(password: "SECRET-old"))
         try #require(applied.status == 0, "\(applied.errorOutput)")
         try body(server.socket)

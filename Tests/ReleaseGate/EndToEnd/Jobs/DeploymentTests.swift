@@ -1,3 +1,4 @@
+import Glibc
 import HoldfastAPI
 import TestSupport
 import Testing
@@ -31,9 +32,9 @@ extension EndToEndTests {
                     ": > migrations; chmod 666 migrations; holdfast apply jobs.yaml")
                 let web = try cluster.waitUntilRunning("web")
                 try release(2, exit: 1)
-                for option in ["--no-wait", ""] {
+                for _ in 0..<2 {
                     try cluster.expectCommand(
-                        "holdfast apply jobs.yaml \(option)", status: 1, prints: "deferred",
+                        "holdfast apply jobs.yaml", status: 1, prints: "deferred",
                         "2 jobs were not applied")
                 }
                 #expect(try cluster.waitUntilRunning("web").token == web.token)
@@ -43,14 +44,14 @@ extension EndToEndTests {
                 try cluster.expectCommand("holdfast undo migrate", prints: "is not run again")
                 try release(3, exit: 1)
                 try cluster.expectCommand(
-                    "holdfast apply jobs.yaml --auto-revert", status: 1, prints: "was reverted")
+                    "holdfast apply jobs.yaml --auto-revert", status: 1, prints: "reverted")
                 try cluster.expectCommand("holdfast ps --failed")
                 for version in [4, 1] {
                     try release(version, exit: 0)
                     try cluster.expectCommand(
                         "holdfast apply jobs.yaml && holdfast get web", prints: "100\(version)")
                 }
-                try cluster.expectCommand("echo $(cat migrations).", prints: "1 2 3 4.")
+                try cluster.expectCommand("echo $(cat migrations).", prints: "1 2 3 4 1.")
             }
         }
 
@@ -69,7 +70,8 @@ extension EndToEndTests {
                 for _ in 0..<2 {
                     try cluster.expectCommand(apply, status: 1, prints: "because w@1 has failed")
                 }
-                try cluster.expectCommand("holdfast undo w@", prints: "w@2 has not failed")
+                try cluster.expectCommand(
+                    "holdfast undo w@", prints: "w@2 does not have the latest")
                 try cluster.expectCommand(
                     "touch bad; HOLDFAST_MIN_HEALTHY_TIME=1s holdfast restart w@ --timeout 3s || echo status $?",
                     prints: "did not restart w@2, w@3")
@@ -118,7 +120,139 @@ extension EndToEndTests {
                     \(apply) 1h & until holdfast get x@1 | grep -q 904; do sleep 0.1; done
                     kill $!; until holdfast whereis x@1; do sleep 0.1; done
                     holdfast undo x@ && test $(holdfast get x@ | grep -c 'sleep 902') = 3
-                    """, prints: "x@3 never got the latest change")
+                    """, prints: "x@3 does not have the latest release")
+            }
+        }
+
+        @Test(
+            "C34: A pool keeps serving and ends on one release, whatever is killed during its deployment",
+            .timeLimit(.minutes(8)))
+        func interruptedDeployments() throws {
+            try Cluster.runFormed(.init(hasPorts: true)) { cluster in
+                let (peer, ports) = (TestPrograms.peer, Int.random(in: 1000..<1199))
+                func release(_ name: String, isGood: Bool) throws {
+                    let shell = "sleep 0.3; " + (isGood ? "exec \(peer) serve" : "exit 1")
+                    try Self.write(
+                        "  w@: {shell: '\(shell) # \(name)', instances: 3, port: \(ports)%i}",
+                        cluster)
+                }
+                let apply = "holdfast apply jobs.yaml --auto-revert --min-healthy-time 1s"
+                try release("first", isGood: true)
+                try cluster.expectCommand(apply)
+                // Like a load balancer, the client tries each instance on each host.
+                let client = try cluster.startShell(
+                    """
+                    for round in $(seq 5000); do
+                        test -e enough && break
+                        for target in {1,2,3}' \(ports)'{1,2,3} none; do
+                            test "$target" = none && { echo "failed at $(date +%T)"; break; }
+                            echo hi | timeout 0.5 \(peer) ask $target 2> /dev/null | grep -q bye && { echo ok; break; }
+                        done
+                        sleep 0.1
+                    done
+                    """, output: "client.log")
+                defer { client.kill() }
+
+                let (controller, accepting, observer) = (
+                    cluster.hosts[0], cluster.hosts[1], cluster.hosts[2]
+                )
+                var good = "first"
+                for victim in ["command", "agent", "controller"] {
+                    for isGood in [true, false] {
+                        let name = "\(isGood ? "good" : "bad")-\(victim)"
+                        try release(name, isGood: isGood)
+                        let command = try cluster.startShell(
+                            "exec \(apply)", at: accepting, output: name)
+                        defer { command.kill() }
+                        try cluster.retryUntilSuccess(
+                            "holdfast events | grep -q 'deployment .*in progress' && holdfast get w@ | grep \(name)",
+                            at: observer)
+                        switch victim {
+                        case "command": command.kill()
+                        case "agent": try accepting.restartAgent()
+                        default: controller.kill()
+                        }
+                        if isGood { good = name }
+                        try cluster.retryUntilSuccess(
+                            "! holdfast status | grep '^deployment' && test $(holdfast get w@ | grep -c \(good)) = 3",
+                            at: observer, within: 90)
+                        for index in 1...3 {
+                            _ = try cluster.waitUntilRunning("w@\(index)", at: observer)
+                        }
+                        guard victim != "command" else { continue }
+                        let output = TestFile.read(cluster.scratch.path + "/" + name)
+                        #expect(command.waitForExit(20) == .exited(isGood ? 0 : 1), "\(output)")
+                        if victim == "controller" { try controller.start() }
+                        try cluster.waitUntilServing(within: 60)
+                    }
+                }
+                try cluster.expectCommand("touch enough; ! holdfast status | grep releases")
+                #expect(client.waitForExit(20) == .exited(0))
+                let answers = TestFile.read(cluster.scratch.path + "/client.log").split(
+                    separator: "\n")
+                #expect(answers.count > 50 && Set(answers) == ["ok"], "\(Set(answers))")
+            }
+        }
+
+        @Test("C33: Fifty simultaneous applies of different files succeed, on every host")
+        func simultaneousApplies() throws {
+            try Cluster.runFormed { cluster in
+                let sockets = cluster.hosts.map(\.socket).joined(separator: " ")
+                try cluster.expectCommand(
+                    """
+                    sockets=(\(sockets))
+                    for n in $(seq 50); do
+                        echo "{version: 1, jobs: {job$n: {command: [sleep, '1000']}}}" > $n.yaml
+                        holdfast apply $n.yaml --min-healthy-time 1s --socket ${sockets[n % 3]} > $n.log 2>&1 &
+                        pids[n]=$!
+                    done
+                    for n in $(seq 50); do wait ${pids[n]} || { cat $n.log; failed=1; }; done
+                    test -z "$failed" && test $(holdfast ps | grep -c ' running ') = 50
+                    """)
+            }
+        }
+
+        @Test("An open deployment, a failed one and a mixed pool are reported everywhere")
+        func visibility() throws {
+            try Cluster.run(.init(size: 1)) { cluster in
+                let http = "127.0.0.1:\(try FreePorts.find(1)[0])"
+                try cluster.hosts[0].configure("http", http)
+                try cluster.start()
+                func release(_ shell: String) throws {
+                    try Self.write(
+                        """
+                          w@: {shell: '\(shell)', instances: 2}
+                        cluster_alerts: {on_failure: 'cat >> \(cluster.scratch.path)/mail'}
+                        """, cluster)
+                }
+                try release("exec sleep 901")
+                try cluster.expectCommand(
+                    ": > mail; chmod 666 mail; holdfast apply jobs.yaml --min-healthy-time 0s")
+                try release("until test -e \(cluster.scratch.path)/bad; do sleep 0.1; done; exit 1")
+                let command = try cluster.startShell(
+                    "exec holdfast apply jobs.yaml --min-healthy-time 1h", output: "apply.log")
+                defer { command.kill() }
+                try cluster.retryUntilSuccess("holdfast status | grep 'w@1 to stay ready'")
+                command.signal(SIGINT)
+                #expect(command.waitForExit(10) != nil)
+                try cluster.expectCommand(
+                    "cat apply.log", prints: "deployment 2 continues", "holdfast undo w@")
+                for view in ["ps", "events", "status"].map({ "holdfast \($0)" }) + [
+                    "curl -s http://\(http)/metrics"
+                ] {
+                    try cluster.expectCommand(view + "; true", prints: "w@1 to stay ready")
+                }
+                try cluster.expectCommand("holdfast restart w@", status: 1, prints: "deployment 2")
+
+                try cluster.retryUntilSuccess("touch bad; grep 'deployment 2.*has failed' mail")
+                for view in ["ps", "events", "status"] {
+                    try cluster.expectCommand(
+                        "holdfast \(view); true", prints: "different releases")
+                }
+                try cluster.expectCommand(
+                    "curl -s http://\(http)/metrics", prints: "holdfast_pools_mixed 1")
+                try cluster.expectCommand(
+                    "holdfast undo w@ --min-healthy-time 0s && ! holdfast status | grep releases")
             }
         }
 

@@ -91,11 +91,7 @@ struct LoadWorker: Sendable {
         case .run: try client.send(EndpointRequest(.runJob, tracked.key.text, body: tracked.job))
         case .apply:
             let job = ApplyRequest.Job(key: tracked.key.text, job: tracked.job)
-            let row = try client.send(EndpointRequest(.applyJobs, body: ApplyRequest(jobs: [job])))
-                .results.first
-            guard row?.outcome == .created || row?.outcome == .changed else {
-                throw .outcomeUnknown("cannot apply", why: row?.error ?? "no row")
-            }
+            try client.deploy(job)
         case .start: try client.send(EndpointRequest(.startJob, tracked.key.text))
         case .stop: try client.send(EndpointRequest(.stopJob, tracked.key.text))
         case .restart: try client.send(EndpointRequest(.restartJob, tracked.key.text))
@@ -180,5 +176,21 @@ struct LoadWorker: Sendable {
 
     private mutating func recordViolation(_ index: Int, _ text: String) {
         self.report.violations.append("'\(self.jobs[index].key)': \(text)")
+    }
+}
+
+extension HoldfastClient {
+    /// Applies one job, and waits until it has its definition.
+    ///
+    /// - Throws: `APIFailure`, whose outcome is unknown if the deployment was committed.
+    func deploy(_ job: ApplyRequest.Job) throws(APIFailure) {
+        let request = ApplyRequest(jobs: [job], options: .init(minHealthySeconds: 0))
+        let started = try self.send(EndpointRequest(.applyJobs, body: request)).deployment
+        let ended = try? self.send(
+            EndpointRequest(.getDeployment, "\(started.number)").with(.wait, .seconds(2)))
+        guard ![.succeeded, .failed].contains(ended?.state), ended?.waitingFor == nil else {
+            return
+        }
+        throw .outcomeUnknown("cannot apply", why: (ended ?? started).summary)
     }
 }

@@ -69,7 +69,9 @@ struct SharedJobWorker: Sendable {
         do throws(APIFailure) {
             switch operation {
             case .declare(let version):
-                try self.recordApplyResult(Self.declare(key, version, client), operationID)
+                try Self.declare(key, version, client)
+                self.report.completed += 1
+                self.report.recorder.complete(operationID, .done, at: Self.now())
                 return
             case .read:
                 let document = try client.send(EndpointRequest(.getKey, key.text))
@@ -101,31 +103,11 @@ struct SharedJobWorker: Sendable {
     /// The job's command ignores the version, which only makes each definition unique.
     private static func declare(
         _ key: Key, _ version: String, _ client: HoldfastClient
-    ) throws(APIFailure) -> ApplyResult.JobResult? {
+    ) throws(APIFailure) {
         let spec = JobSpec(
             command: ["/bin/sh", "-c", "exec sleep 1000", version],
             stop: StopPolicy(grace: .milliseconds(100)))
-        let job = ApplyRequest.Job(key: key.text, job: JobDocument(spec))
-        return try client.send(EndpointRequest(.applyJobs, body: ApplyRequest(jobs: [job]))).results
-            .first
-    }
-
-    private mutating func recordApplyResult(
-        _ row: ApplyResult.JobResult?, _ operationID: Recorder.OperationID
-    ) {
-        switch row?.outcome {
-        // No other client declares this version, so "unchanged" means that this same request
-        // already took effect (P9 °).
-        case .created, .changed, .unchanged:
-            self.report.completed += 1
-            self.report.recorder.complete(operationID, .done, at: Self.now())
-        case .failed, .deferred:
-            self.report.rejected += 1
-            self.report.recorder.discard(operationID)
-        case .unknown, nil:
-            self.report.unknown += 1
-            self.report.recorder.expire(operationID, at: Self.now() + Self.settlingTime)
-        }
+        try client.deploy(ApplyRequest.Job(key: key.text, job: JobDocument(spec)))
     }
 
     /// Records a completed change, and records the job state in its response as a separate read.

@@ -43,10 +43,24 @@ extension Cluster {
         -> CompletedCommand
     {
         let host = host ?? self.hosts[0]
-        let preamble = "PATH=$(dirname \(TestPrograms.command)):$PATH; cd \(self.scratch.path)\n"
         return try .run(
-            program: host.commandPrefix(for: nil) + ["/bin/bash", "-c", preamble + script],
-            socket: host.socket, self.scratch, timeout: timeout)
+            program: self.bash(script, at: host), socket: host.socket, self.scratch,
+            timeout: timeout)
+    }
+
+    /// Starts a script like `shell`, and sends its output to a file in the test's directory.
+    func startShell(_ script: String, at host: TestHost? = nil, output: String) throws
+        -> ChildProcess
+    {
+        let host = host ?? self.hosts[0]
+        return try ChildProcess(
+            self.bash(script, at: host), output: self.scratch.path + "/" + output,
+            environment: ["HOLDFAST_SOCKET=\(host.socket)", "HOME=\(self.scratch.path)"])
+    }
+
+    private func bash(_ script: String, at host: TestHost) -> [String] {
+        let preamble = "PATH=$(dirname \(TestPrograms.command)):$PATH; cd \(self.scratch.path)\n"
+        return host.commandPrefix(for: nil) + ["/bin/bash", "-c", preamble + script]
     }
 }
 

@@ -45,6 +45,8 @@ package enum FaultProfile: String, CaseIterable, Sendable {
     case drains
     /// Drains, moves and balances compete for a pool whose instances fail on some hosts.
     case pools
+    /// Good and bad releases are deployed and rolled back at once, while hosts fail or the cluster is recovered.
+    case deployments
     /// The faults of `locks`, while some holders are never killed, and an operator breaks locks.
     case servers
     /// An operator changes the lease duration, while hosts are partitioned and agents restart.
@@ -106,6 +108,7 @@ package enum FaultProfile: String, CaseIterable, Sendable {
             settings.plan.requests = seed % 7 < 3 ? 0.5 : 1.5
             settings.hasTemplate = seed % 11 < 8
             return settings
+        case .deployments: return Self.deployments(seed)
         case .durations: return Self.durations(seed)
         case .releases: return Self.releases(seed)
         case .undying:
@@ -229,6 +232,22 @@ package enum FaultProfile: String, CaseIterable, Sendable {
         settings.plan.requests = 0.8
         // A job may fail slowly, several times on each of four hosts, and so may its dependencies.
         settings.convergencePhase = .seconds(settings.hostCount > 3 ? 150 : 75)
+        return settings
+    }
+
+    private static func deployments(_ seed: UInt64) -> SimulationSettings {
+        var settings = Self.short(seed, keys: 1, seed % 3 == 0 ? { _ in } : Self.supervision(_:))
+        (settings.isCalm, settings.hasWitness) = (seed % 3 == 0, seed % 8 == 1)
+        (settings.faultPhase, settings.convergencePhase) = (.seconds(60), .seconds(10))
+        (settings.tombstoneThreshold, settings.tombstoneGCInterval) = (1, .seconds(2))
+        if seed % 9 == 4 { (settings.plan.loss, settings.plan.agentCrashes) = (0.1, 10) }
+        if seed % 9 == 7 {
+            settings = Self.recovery(seed)
+            (settings.hasQueues, settings.hasSchedules, settings.plan.majorityLosses) = (
+                false, false, 6
+            )
+        }
+        settings.hasDeployments = true
         return settings
     }
 

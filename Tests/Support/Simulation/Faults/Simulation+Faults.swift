@@ -12,6 +12,7 @@ extension Simulation {
         self.stepControllers()
         self.stepSupervision()
         self.stepDrains()
+        self.stepDeployments()
         if self.haveFaultsEnded {
             if !self.hasConverged { self.lastUnconvergedAt = self.now }
             return

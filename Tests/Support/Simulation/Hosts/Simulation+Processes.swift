@@ -29,7 +29,9 @@ extension Simulation {
         self.log(host, "child", "\(name) executes")
         self.startTask(host, name)
         self.startControlledJob(host, name)
-        if self.settings.hasSupervision { self.startJob(host, spec) }
+        if self.settings.hasSupervision || self.settings.hasDeployments {
+            self.startJob(host, spec)
+        }
         // A guard cannot detect a pause between its last clock check and the exec.
         if !wasPaused { self.checkLease(host, spec) }
         let execution = InvariantChecker.Execution(host: host, name: name, epoch: spec.epoch)

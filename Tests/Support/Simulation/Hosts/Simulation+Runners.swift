@@ -35,6 +35,7 @@ extension Simulation {
         }
         self.hosts[host].children[name]?.exitCode = code
         self.hosts[host].children[name]?.remainingLifetime = self.random.duration(upTo: .seconds(1))
+        self.startDeployedJob(host, name)
     }
 
     // MARK: Input

@@ -7,6 +7,7 @@ extension InvariantChecker {
     mutating func checkRestartPolicy(_ key: String, _ record: KeyRecord, after before: KeyRecord) {
         guard let ended = before.holder, record.holder?.nonce != ended.nonce,
             record.lastRequest == before.lastRequest,
+            record.revisionNumber == before.revisionNumber,
             let last = record.lastOutcome, last.token == before.token, last.cause == .spontaneous,
             // The end of a scheduled run does not affect a service that has replaced the schedule.
             before.schedule?.run?.token != before.token, case .exited(let code) = last.termination,

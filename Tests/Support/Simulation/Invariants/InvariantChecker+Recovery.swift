@@ -9,6 +9,8 @@ struct RecoveryCheckerState: Sendable {
     struct Start: Hashable, Sendable {
         let key: String
         let request: Nonce?
+        /// When a deployment has installed the definition, which it does without a request of its own.
+        let appliedAt: WallTime?
     }
 
     /// Whether the simulation includes recoveries.
@@ -154,7 +156,9 @@ extension InvariantChecker {
             !record.isScheduled, record.job?.spec.restart.condition == .never
         {
             self.recovery.starts[RunID(key: key, token: record.token)] =
-                RecoveryCheckerState.Start(key: key, request: record.lastRequest)
+                RecoveryCheckerState.Start(
+                    key: key, request: record.lastRequest,
+                    appliedAt: record.job?.revision?.appliedAt)
         }
         guard let old = self.recovery.oldTicks[key] else { return }
         for outcome in record.schedule?.outcomes ?? []

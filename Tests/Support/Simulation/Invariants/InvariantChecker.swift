@@ -75,6 +75,7 @@ struct InvariantChecker: Sendable {
     var ticks: [String: TickState] = [:]
     var tasks = TaskCheckerState()
     var supervision = SupervisionCheckerState()
+    var deployments = DeploymentCheckerState()
     var entries = EntryCheckerState()
     var membership = MembershipCheckerState()
     var recovery = RecoveryCheckerState()
@@ -103,6 +104,7 @@ struct InvariantChecker: Sendable {
     mutating func resetRegisters() {
         self.closedThrough = self.closedThrough.map { _ in 0 }
         self.registers = [:]
+        self.deployments.reset()
         self.appliedRequests = [:]
     }
 
@@ -214,6 +216,7 @@ struct InvariantChecker: Sendable {
                 try self.checkChosen(register, record, after: before)
             case _ where register.isEntry:
                 let record = try EntryRecord(bytes: accepted.value)
+                if register == DeploymentLedger.entry.register { self.checkLedger(record) }
                 try self.checkChosen(register, record, after: before)
             case RegisterID.hostBucket:
                 let record = try HostRecord(bytes: accepted.value)
@@ -261,7 +264,9 @@ struct InvariantChecker: Sendable {
         var unchanged = record
         unchanged.job = before.job
         unchanged.dropCopiedDefinition()
-        if record.lastRequest == before.lastRequest, record.job != unchanged.job {
+        if record.lastRequest == before.lastRequest, record.job != unchanged.job,
+            record.mark == before.mark
+        {
             self.fail(.linearizable, "\(key) was changed again by the same request")
         }
         if let request = record.lastRequest, request != before.lastRequest,
@@ -271,6 +276,7 @@ struct InvariantChecker: Sendable {
         }
         self.tasks.recordChosen(key, record)
         self.checkReadiness(key, record)
+        self.checkDeployment(of: key, record)
         self.checkRestartPolicy(key, record, after: before)
         if record.schedule != before.schedule {
             self.checkPause(key, record, after: before)

@@ -12,7 +12,9 @@ extension Simulation {
         _ result: ControllerOperationResult, of work: ControllerOperation, on host: Int
     ) {
         switch (work, result) {
-        case (.saveRevision(let key, let revision, _), .done):
+        case (.deploy(let request), .deployment(let result)):
+            self.handle(result, of: request, on: host)
+        case (.saveRevision(let key, let revision), .done):
             self.statistics.savedRevisions += 1
             self.controllers.revisions[key, default: []].append(revision)
         case (.useInvitation(let id, let guest), .done):
@@ -54,7 +56,6 @@ extension Simulation {
         for problem in [ClusterAlerts.Problem.hostDown, .noFailureTolerated] {
             for host in self.names { self.checkAlertSequence(of: problem.key(of: host)) }
         }
-        for key in self.controllers.deployedJobs { self.checkUpdates(of: key) }
         for host in self.hosts.indices {
             guard let id = self.controllers.agents[host]?.pending.keys.min() else { continue }
             self.checker.fail(.liveness, "\(self.names[host]) never replied to work \(id)")
@@ -166,17 +167,17 @@ extension Simulation {
         self.checker.fail(.runHistory, "\(key)#\(last.token) is missing from the history")
     }
 
-    /// Checks that a saved revision is displaced only by newer ones, and the last good one only by
-    /// a newer good one (I23).
+    /// Checks that a saved revision is displaced only by newer ones (I23).
     private mutating func checkRevisions(of key: Key) {
         func accounts(_ list: [JobRevision], for revision: JobRevision) -> Bool {
-            let newer = list.filter { $0.number > revision.number }
-            // One place may be taken by an older revision, if that is the last good one.
-            return list.contains(revision)
-                || list.count == JobRevision.limit && newer.count >= JobRevision.limit - 1
-                    && (revision.status != .good || newer.contains { $0.status == .good })
+            // One place may be taken by an older revision, if that was saved last.
+            list.contains(revision)
+                || list.count == RevisionHistory.limit
+                    && list.count { $0.number > revision.number } >= RevisionHistory.limit - 1
         }
-        let lists = self.chosenRecords(in: .jobRevisions, key).map(JobRevision.list)
+        let lists = self.chosenRecords(in: .jobRevisions, key).map {
+            RevisionHistory(in: $0).revisions
+        }
         for (old, new) in zip(lists, lists.dropFirst())
         where !old.allSatisfy({ accounts(new, for: $0) }) {
             self.checker.fail(.revisions, "the revisions of \(key) change from \(old) to \(new)")
@@ -184,20 +185,6 @@ extension Simulation {
         for saved in self.controllers.revisions[key] ?? []
         where !lists.contains(where: { accounts($0, for: saved) }) {
             self.checker.fail(.revisions, "\(saved) of \(key) was reported as saved, but is lost")
-        }
-    }
-
-    /// Checks that each revision directly follows the one that its client meant to replace (I23).
-    private mutating func checkUpdates(of key: Key) {
-        for version in self.checker.registers[.key(key)]?.versions ?? [] {
-            guard let record = try? KeyRecord(bytes: version.value),
-                let expected = record.job?.spec.command.last.flatMap({ UInt64($0) })
-            else { continue }
-            self.statistics.updatedJobs += 1
-            guard record.revisionNumber != expected + 1 else { continue }
-            self.checker.fail(
-                .revisions,
-                "an update of revision \(expected) of \(key) replaced \(record.revisionNumber - 1)")
         }
     }
 }

@@ -68,6 +68,14 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         case stopsDoNotOverlap = "I40"
         /// Every drain, move and balance ends, or has a recorded reason.
         case movesEnd = "I41"
+        /// A deployment changes a job only between its commit and that of a later one.
+        case laterDeploymentWins = "I42"
+        /// A deployment makes its changes in order, and its outcome is true.
+        case successIsTrue = "I43"
+        /// No deployment interrupts, repeats or skips a migration against its rules, or raises a role.
+        case deploymentIsHarmless = "I44"
+        /// Every deployment ends, and leaves nothing that blocks the next one.
+        case deploymentsEnd = "I45"
         /// A view allocates each sequence number once, and none that a member knows to be in use.
         case allocatedOnce = "N3"
         /// A returned sequence number is durable on all members of the view.

@@ -52,8 +52,8 @@ struct ResponseChecker: Sendable {
             register = .key(target)
             switch change {
             case .declare(let declared), .run(let declared): spec = declared
-            case .update(let update): spec = update.spec
-            case .remove, .start, .stop, .restart, .move, .decideMove, .schedule, .automatic,
+            case .deploy, .removeRevision, .remove, .start, .stop, .restart, .move, .decideMove,
+                .schedule, .automatic,
                 .pauseQueue:
                 break
             }

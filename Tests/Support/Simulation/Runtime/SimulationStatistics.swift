@@ -113,7 +113,9 @@ package struct SimulationStatistics: Equatable, Sendable {
     /// The number of runs in the final run histories.
     package var recordedRuns = 0
     package var savedRevisions = 0
-    package var updatedJobs = 0
+    /// The number of committed deployments.
+    package var deployments = 0
+    package var reverts = 0
     /// The number of joins that an invitation allowed, including repeated ones.
     package var invitedHosts = 0
     /// The number of successful requests to agreed sequences.
@@ -188,7 +190,7 @@ package struct SimulationStatistics: Equatable, Sendable {
             ("tasks held", \.heldTasks), ("rival dispatches", \.rivalOperations),
             ("unreadable answers", \.unreadableAnswers),
             ("alerts", \.alerts), ("runs in histories", \.recordedRuns),
-            ("jobs updated", \.updatedJobs),
+            ("deployments", \.deployments), ("reverts", \.reverts),
             ("revisions saved", \.savedRevisions), ("hosts invited", \.invitedHosts),
             ("agreed numbers", \.agreedNumbers),
             ("hooks and probes", \.hooksAndProbes), ("runner failures", \.runnerFailures),

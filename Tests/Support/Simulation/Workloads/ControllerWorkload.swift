@@ -7,6 +7,8 @@ import HoldfastRecords
 struct ControllerWorkload: Sendable {
     enum Event: Sendable {
         case wake
+        /// A client's work reaches the controllers.
+        case submit(ControllerOperation)
         /// A request reaches the node.
         ///
         /// The ID is the controller manager's, or `nil` for a client that ignores the response.
@@ -28,8 +30,6 @@ struct ControllerWorkload: Sendable {
 
     /// The jobs that have alert hooks, a run history and revisions.
     let jobs = ["report", "backup"].compactMap { try? Key($0) }
-    /// The jobs that clients on all hosts update by compare-and-swap (C25).
-    let deployedJobs = ["release"].compactMap { try? Key($0) }
     let sequences = ["orders", "invoices"].compactMap { try? IDSequenceName($0) }
     var agents: [Int: Agent] = [:]
     /// The controller manager's ID for each request that a node has received.

@@ -90,13 +90,25 @@ extension Simulation {
         return spec
     }
 
+    private static func text(_ action: DeploymentStep.Action) -> String {
+        switch action {
+        case .stage(let target, _), .revert(let target):
+            "stage \(target.action) \(target.spec?.command.last ?? "") for"
+        case .promote: "promote"
+        case .takeTurn: "give the turn to"
+        case .judge(_, let phase, let note): "judge as \(phase) (\(note ?? ""))"
+        case .close: "close"
+        }
+    }
+
     static func text(_ request: NodeRequest) -> String {
         switch request {
         case .read(let key): "read \(key)"
         case .change(let key, .declare(let spec)): "declare \(key) as \(spec.command[1])"
         case .change(let key, .run(let spec)): "run \(key) as \(spec.command[1])"
-        case .change(let key, .update(let update)):
-            "\(update.spec == nil ? "delete" : "replace") \(key) at \(update.expectedRevision)"
+        case .change(let key, .deploy(let step, _)):
+            "\(Self.text(step.action)) \(key) in \(step.isRevert ? "the revert of " : "")\(step.number)"
+        case .change(let key, .removeRevision(let number)): "remove \(key) at \(number)"
         case .change(let key, .remove): "remove \(key)"
         case .change(let key, .start): "start \(key)"
         case .change(let key, .automatic(let change)): "\(change) of \(key)"

@@ -1,7 +1,6 @@
 import HoldfastControllers
 import HoldfastCore
 import HoldfastGuardCore
-import HoldfastJSON
 import HoldfastNode
 import HoldfastRecords
 
@@ -25,7 +24,6 @@ extension Simulation {
             return
         }
         for _ in 0..<self.drawCount(2) { self.changeRandomJob() }
-        for _ in 0..<self.drawCount(1) { self.updateRandomJob() }
         for _ in 0..<self.drawCount(3) {
             // Several clients act at once, so that their writes conflict or share a batch.
             let kind = self.random.below(3)
@@ -55,29 +53,14 @@ extension Simulation {
         self.sendLater(.change(key, change), nil, on: self.random.below(self.hosts.count))
     }
 
-    /// Replaces or deletes the revision that a host has cached, which may be stale.
-    private mutating func updateRandomJob() {
-        let key = self.random.pick(self.controllers.deployedJobs)
-        let host = self.random.below(self.hosts.count)
-        let known = self.controllers.agents[host]?.cache.keys[key]?.record.revisionNumber ?? 0
-        self.uniqueCounter += 1
-        // The command tells the checker which revision the client meant to replace.
-        let spec = JobSpec(command: ["job", "\(self.uniqueCounter)", "\(known)"], start: .onDemand)
-        let update = JobUpdate(self.random.chance(0.1) ? nil : spec, replacing: known)
-        self.sendLater(.change(key, .update(update)), nil, on: host)
-    }
-
     private mutating func drawWork(_ kind: Int, on host: Int) -> ControllerOperation? {
         guard let now = self.clusterTime(on: host) else { return nil }
         switch kind {
         case 0:
             let number = self.controllers.lastWork
-            let revision = JobRevision(
-                number: number, status: self.random.chance(0.1) ? .good : .failed, applied: "",
-                job: .integer(number))
-            return .saveRevision(
-                self.random.pick(self.controllers.jobs), revision,
-                successor: self.random.chance(0.2) ? nil : JSON.string("next"))
+            let info = JobRevisionInfo(number: number, set: nil, appliedAt: now)
+            let revision = JobRevision(info, status: .good, spec: JobSpec(command: ["\(number)"]))
+            return .saveRevision(self.random.pick(self.controllers.jobs), revision)
         case 1 where self.random.chance(0.2):
             self.controllers.lastInvitation += 1
             let id = self.controllers.lastInvitation
@@ -99,7 +82,7 @@ extension Simulation {
         }
     }
 
-    private mutating func submit(_ work: ControllerOperation, on host: Int) {
+    mutating func submit(_ work: ControllerOperation, on host: Int) {
         self.controllers.lastWork += 1
         let id = self.controllers.lastWork
         self.controllers.agents[host]?.pending[id] = work
@@ -175,7 +158,7 @@ extension Simulation {
     /// Sends a request from the API loop to the node.
     ///
     /// Some requests are delayed by seconds, so that they are based on stale records.
-    private mutating func sendLater(_ request: NodeRequest, _ id: RequestID?, on host: Int) {
+    mutating func sendLater(_ request: NodeRequest, _ id: RequestID?, on host: Int) {
         let isLate = !self.haveFaultsEnded && self.plan != .faultFree && self.random.chance(0.05)
         let delay = self.random.duration(upTo: isLate ? .seconds(4) : .milliseconds(2))
         self.queue.add(
@@ -196,6 +179,7 @@ extension Simulation {
             }
             self.log(host, "control", "sends: \(Self.text(ofController: request))")
             self.deliverToAgent(host, .requested(self.controllers.lastRequest, request))
+        case .submit(let work): self.submit(work, on: host)
         case .wake:
             guard let due = self.controllers.agents[host]?.wakesAt, due <= self.now else { return }
             self.controllers.agents[host]?.wakesAt = nil
@@ -228,7 +212,7 @@ extension Simulation {
                 guard let work = agent.pending.removeValue(forKey: id) else {
                     return self.checker.fail(.defect, "work \(id) has a second reply")
                 }
-                self.log(host, "control", "replies to work \(id): \(result)")
+                self.log(host, "control", "replies to work \(id): \(Self.text(result))")
                 self.check(result, of: work, on: host)
             case .invariantViolated(let violation):
                 self.checker.fail(.defect, "\(self.names[host]): \(violation)")
@@ -237,13 +221,26 @@ extension Simulation {
         }
     }
 
+    private static func text(_ result: ControllerOperationResult) -> String {
+        switch result {
+        case .deployment(.staged(let row, _)): row.summary
+        case .deployment(.refused(.conflict(let key, _))): "\(key) has changed"
+        default: "\(result)"
+        }
+    }
+
     private static func text(ofController request: NodeRequest) -> String {
         switch request {
+        case .changeEntry(DeploymentLedger.entry, .put(let put), _):
+            let rows = (try? DeploymentLedger(bytes: put.value))?.rows ?? []
+            let shown = rows.filter { !$0.isSettled || $0.number == rows.last?.number }
+            return "put the ledger if \(put.condition): "
+                + shown.map(\.summary).joined(separator: "; ")
         case .changeEntry(let entry, .put(let put), _) where entry.bucket != .tasks:
             let isText = put.value.first == UInt8(ascii: "{")
             return "put \(entry) if \(put.condition): "
                 + (isText ? String(decoding: put.value, as: UTF8.self) : "\(put.value.count) bytes")
-        case .read, .change(_, .decideMove): return Self.text(request)
+        case .read, .change(_, .decideMove), .change(_, .deploy): return Self.text(request)
         case .change(_, .run(let spec)) where spec.task == nil: return Self.text(request)
         default: return Self.text(ofQueue: request)
         }

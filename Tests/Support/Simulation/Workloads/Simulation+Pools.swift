@@ -6,17 +6,19 @@ import HoldfastRecords
 struct PoolCheckerState: Sendable {
     /// Whether only the moves and the jobs' own defects end runs.
     let isCalm: Bool
+    var minimumHealthyTime = ServiceCondition.minimumHealthyTime
     var records: [String: KeyRecord] = [:]
     /// When the present run of each instance became ready.
     var readySince: [String: VirtualTime] = [:]
-    /// The instances that a move has stopped while they were ready, until they work or are broken.
+    /// The instances that a move or a deployment has stopped while they were ready, until they work or are broken.
     var stops: [String: (token: Token, time: VirtualTime)] = [:]
 
     /// Notes a chosen record, and returns the violation that it shows.
     mutating func observe(_ key: String, _ record: KeyRecord, at now: VirtualTime) -> String? {
         // Clocks drift, so the limits are a little below the minimum healthy time and C18's timeout.
+        let limit = self.minimumHealthyTime * 9 / 10
         self.stops = self.stops.filter { [readySince] other, stop in
-            now - stop.time < .seconds(29) && now - (readySince[other] ?? now) < .milliseconds(4500)
+            now - stop.time < .seconds(29) && now - (readySince[other] ?? now) < limit
         }
         let old = self.records.updateValue(record, forKey: key)
         let wasServing = old?.isServing == true && old?.token == record.token
@@ -26,7 +28,13 @@ struct PoolCheckerState: Sendable {
         {
             self.stops[key] = nil
         }
-        guard wasServing, record.isLeaving, record.move?.wasReady == true else { return nil }
+        if record.job == nil { self.stops[key] = nil }
+        let isReplaced = record.job != nil && record.job?.generation != old?.job?.generation
+        guard wasServing, isReplaced || record.isLeaving && record.move?.wasReady == true else {
+            return nil
+        }
+        // An instance that no host can run is broken at once.
+        defer { if record.job?.spec.placement.require.isEmpty == false { self.stops[key] = nil } }
         self.stops[key] = (record.token, now)
         if let other = self.stops.keys.filter({ $0 != key }).min() {
             return "\(key) is stopped while \(other) is moving"

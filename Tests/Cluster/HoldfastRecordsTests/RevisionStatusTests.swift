@@ -1,9 +1,6 @@
-import HoldfastControllers
 import HoldfastCore
 import HoldfastRecords
 import Testing
-
-@testable import HoldfastDaemon
 
 @Suite("The status of a revision")
 struct RevisionStatusTests {

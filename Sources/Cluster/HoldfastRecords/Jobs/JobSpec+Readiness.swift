@@ -1,11 +1,10 @@
 import HoldfastCore
-import HoldfastRecords
 
 extension JobSpec {
     /// Describes the conditions that a starting run must meet, or returns `nil` if there are none.
     ///
     /// Every user can read the text, so it quotes no command or path.
-    var readinessText: String? {
+    package var readinessText: String? {
         let plan = self.plan
         var conditions: [String] = []
         if !plan.preStart.isEmpty { conditions.append("pre_start") }

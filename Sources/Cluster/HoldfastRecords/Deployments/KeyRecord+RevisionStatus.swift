@@ -1,6 +1,4 @@
-import HoldfastControllers
-import HoldfastCore
-import HoldfastRecords
+package import HoldfastCore
 
 extension KeyRecord {
     /// The uptime after which a service has run well, however that run or any other ended.
@@ -12,7 +10,7 @@ extension KeyRecord {
     ///   - tasks: The index of the tasks, if the job is a queue.
     ///   - now: The cluster time.
     /// - Returns: `good` if any run or task went well, even if others have failed.
-    func revisionStatus(tasks: TaskIndex?, at now: WallTime) -> JobRevision.Status {
+    package func revisionStatus(tasks: TaskIndex?, at now: WallTime) -> JobRevision.Status {
         guard let job = self.job else { return .untested }
         // The cluster alerts have no run that could fail.
         if job.spec.isClusterAlerts { return .good }

@@ -1,0 +1,156 @@
+import HoldfastAPI
+import HoldfastControllers
+import HoldfastCore
+import HoldfastRecords
+import HoldfastServer
+
+extension DeploymentService {
+    /// Registers the handlers that start and report deployments.
+    ///
+    /// `policy` decides which users and groups an operator may choose for a job.
+    func register(with router: Router, _ admission: WriteAdmission, policy: HostJobLaunchPolicy) {
+        router.handle(.applyJobs) { request in
+            let (role, rights) = (request.role, PrivilegeEscalationCheck(for: request, policy))
+            request.decode(inBackground: true) { body in
+                try Self.request(body, as: role, rights)
+            } then: {
+                self.admit($0, for: request, admission)
+            }
+        }
+        router.handle(.undoJobs) { request in
+            let rights = PrivilegeEscalationCheck(for: request, policy)
+            request.decode { body in
+                let keys = try Self.keys(body.keys)
+                let options = try Self.options(body.options, .undo, as: request.role)
+                guard body.revision == nil || keys.count == 1 else {
+                    throw APIFailure.invalidBody("revision", "it requires exactly one key")
+                }
+                self.planUndo(of: keys, to: body.revision, as: request.role) { plan in
+                    guard case .success(let (jobs, restored)) = plan else {
+                        if case .failure(let failure) = plan { request.fail(failure) }
+                        return
+                    }
+                    let changed = jobs.compactMap { job in
+                        restored[job.key] == nil ? nil : job.target.spec.map { (job.key, $0) }
+                    }
+                    request.inBackground {
+                        try rights.check(changed, action: "restore job")
+                    } then: {
+                        self.admit(
+                            Self.request(options, jobs), restored: restored, for: request, admission
+                        )
+                    }
+                }
+            }
+        }
+        router.handle(.restartJobs) { request in
+            request.decode { body in
+                let keys = try Self.keys(body.keys)
+                let options = try Self.options(body.options, .restart, as: request.role)
+                self.checkRestart(of: keys) { failure in
+                    if let failure { return request.fail(failure) }
+                    self.admit(
+                        Self.request(options, keys.map { .init($0, .restart) }), for: request,
+                        admission)
+                }
+            }
+        }
+        router.handle(.getDeployment) { request in
+            request.cancelOnDisconnect(
+                self.wait(for: request[.deployment], within: request[.wait], until: { !$0.isOpen })
+                {
+                    request.reply($0.map(DeploymentDocument.init))
+                })
+        }
+        router.handle(.listDeploymentJobs) { request in
+            request.withRedactionPolicy { redaction in
+                request.paginate { self.jobs(of: request[.deployment], $0, for: redaction, $1) }
+            }
+        }
+    }
+
+    private func admit<Body>(
+        _ deployment: DeploymentRequest, restored: [Key: UInt64] = [:],
+        for request: APIRequest<Body, ApplyResult>, _ admission: WriteAdmission
+    ) {
+        let defined = deployment.jobs.filter { $0.target.action == .define }.map(\.key)
+        admission.admit(
+            .jobs(defined, in: self.node.cache), for: request, else: "cannot apply the jobs"
+        ) {
+            // A request whose client has given up must not win over a newer one.
+            guard request.isActive else { return }
+            request.cancelOnDisconnect(
+                self.deploy(deployment, restored: restored, auditor: request.auditor, request.reply)
+            )
+        }
+    }
+
+    private static func request(_ options: Deployment.Options, _ jobs: [DeploymentRequest.Job])
+        -> DeploymentRequest
+    {
+        DeploymentRequest(options, jobs, nonce: .random(in: 0...UInt64.max))
+    }
+
+    private static func request(
+        _ body: ApplyRequest, as role: JobRole, _ rights: PrivilegeEscalationCheck
+    )
+        throws(APIFailure) -> DeploymentRequest
+    {
+        var specs = try JobService.jobs(in: body)
+        for index in specs.indices { specs[index].1.role = role }
+        try rights.check(specs)
+        var jobs: [DeploymentRequest.Job] = []
+        for (index, job) in body.jobs.enumerated() {
+            if let why = job.set.flatMap(JobRevisionInfo.validationError(forSet:)) {
+                throw .invalidBody("jobs[\(index)].set", why)
+            }
+            let (key, spec) = specs[index]
+            jobs.append(
+                .init(key, DeploymentTarget(spec, set: job.set), ifRevision: job.ifRevision))
+        }
+        let (pruned, defined) = (body.prune ?? [], Set(specs.map(\.0)))
+        for (index, key) in try JobService.keys(pruned.map(\.key), in: "prune", field: ".key")
+            .enumerated()
+        {
+            guard !defined.contains(key) else {
+                throw .invalidBody("prune[\(index)]", "'\(key)' is also in 'jobs'")
+            }
+            jobs.append(.init(key, .delete, ifRevision: pruned[index].ifRevision))
+        }
+        guard body.deployment == nil || body.options == nil else {
+            throw .invalidBody("options", "only the first batch of a deployment can set them")
+        }
+        var request = Self.request(try Self.options(body.options, .apply, as: role), jobs)
+        (request.continues, request.isLast) = (body.deployment, body.more != true)
+        return request
+    }
+
+    private static func keys(_ names: [String]) throws(APIFailure) -> [Key] {
+        guard !names.isEmpty else { throw .invalidBody("keys", "the list is empty") }
+        return try JobService.keys(names, in: "keys")
+    }
+
+    private static func options(
+        _ body: DeploymentOptions?, _ kind: Deployment.Kind, as role: JobRole
+    )
+        throws(APIFailure) -> Deployment.Options
+    {
+        func duration(_ seconds: Double?, _ name: String) throws(APIFailure) -> Duration? {
+            guard let seconds else { return nil }
+            guard (0...3600).contains(seconds) else {
+                throw .invalidBody("options.\(name)", "it must be between 0 and 3600")
+            }
+            return .milliseconds(Int64((seconds * 1000).rounded()))
+        }
+        var options = Deployment.Options(kind)
+        (options.role, options.revertsOnFailure) = (role, body?.autoRevert == true)
+        guard kind == .apply || !options.revertsOnFailure else {
+            throw .invalidBody("options.auto_revert", "only PUT /v1/jobs accepts it")
+        }
+        options.timeout = try duration(body?.timeoutSeconds, "timeout_seconds")
+        if let time = try duration(body?.minHealthySeconds, "min_healthy_seconds") {
+            options.minimumHealthyTime = time
+        }
+        return options
+    }
+}

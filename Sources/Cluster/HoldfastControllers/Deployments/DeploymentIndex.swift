@@ -1,0 +1,125 @@
+package import HoldfastCore
+package import HoldfastRecords
+
+/// Finds the cached jobs of each deployment and of each pool without a scan of all keys.
+package struct DeploymentIndex: Sendable {
+    /// The keys that have the mark of each deployment.
+    package private(set) var marks: [UInt64: SortedKeySet<Key>] = [:]
+    /// The number of marks of each deployment that are not closed.
+    private(set) var openCounts: [UInt64: Int] = [:]
+    /// The number of marks of each deployment that must be closed even if it succeeds.
+    private(set) var looseCounts: [UInt64: Int] = [:]
+    /// The instances of each template that exist or are about to be created.
+    package private(set) var pools: [Key: SortedKeySet<Key>] = [:]
+    /// The instances whose revision is not confirmed.
+    private(set) var unconfirmed: Set<Key> = []
+
+    /// Notes that the record of `key` has changed.
+    ///
+    /// A record is `nil` if it is not cached.
+    mutating func update(_ key: Key, from old: KeyRecord?, to new: KeyRecord?) {
+        let (wasInstance, isInstance) = (old?.isPoolMember == true, new?.isPoolMember == true)
+        if wasInstance != isInstance, let pool = key.template {
+            Self.update(&self.pools, pool, key, isMember: isInstance)
+        }
+        let (before, after) = (old?.mark, new?.mark)
+        guard before != nil || after != nil else { return }
+        if before?.number != after?.number {
+            if let before { Self.update(&self.marks, before.number, key, isMember: false) }
+            if let after { Self.update(&self.marks, after.number, key, isMember: true) }
+        }
+        for (record, mark, sign) in [(old, before, -1), (new, after, 1)] {
+            guard let mark, !mark.isClosed else { continue }
+            Self.add(sign, to: &self.openCounts, mark.number)
+            if record?.hasLooseMark == true { Self.add(sign, to: &self.looseCounts, mark.number) }
+        }
+        if after?.isInstance == true, new?.isUnconfirmed == true {
+            self.unconfirmed.insert(key)
+        } else if !self.unconfirmed.isEmpty {
+            self.unconfirmed.remove(key)
+        }
+    }
+
+    private static func update<Name>(
+        _ sets: inout [Name: SortedKeySet<Key>], _ name: Name, _ key: Key, isMember: Bool
+    ) {
+        guard !isMember else { return sets[name, default: SortedKeySet()].insert(key) }
+        sets[name]?.remove(key)
+        if sets[name]?.isEmpty == true { sets[name] = nil }
+    }
+
+    private static func add(_ count: Int, to counts: inout [UInt64: Int], _ number: UInt64) {
+        let sum = counts[number, default: 0] + count
+        counts[number] = sum == 0 ? nil : sum
+    }
+}
+
+extension KeyRecord {
+    fileprivate var isPoolMember: Bool {
+        self.job != nil && self.task == nil || self.awaitsCreation
+    }
+
+    fileprivate var isUnconfirmed: Bool { self.job?.revision?.lineage.isConfirmed == false }
+}
+
+extension ClusterCache {
+    /// The counter above which a recovered cluster numbers its tokens and deployments, or 0 (R7).
+    var recoveryBase: UInt64 { self.configuration?.origin?.base ?? 0 }
+
+    /// The pools whose instances an ended deployment has left on different releases, in order.
+    package var mixedPools: [Key] {
+        Set(self.index.unconfirmed.compactMap(\.template)).sorted().filter { pool in
+            let records = (self.index.pools[pool]?.all ?? []).compactMap { self.keys[$0]?.record }
+            guard !records.contains(where: { self.deployments[$0.fence]?.isOpen == true }) else {
+                return false
+            }
+            return Set(records.compactMap { $0.job?.revision?.lineage.release }).count > 1
+        }
+    }
+
+    /// The deployments that have failed in the last hour, unless a later one has taken over the failed job.
+    package func failedDeployments(at time: WallTime) -> [Deployment] {
+        self.deployments.rows.filter { row in
+            guard row.failure != nil, row.isCommitted, row.state != .superseded,
+                time.milliseconds - row.updatedAt.milliseconds < 3_600_000
+            else { return false }
+            guard let record = row.culprit.flatMap({ self.keys[$0]?.record }) else { return true }
+            // The revert has deleted a new job, or else its user has dealt with it.
+            return record.fence <= row.number && (record.job != nil || row.isReverted != nil)
+        }
+    }
+
+    /// Returns the warning about a pool that is in `mixedPools`.
+    package static func warning(aboutMixedPool pool: Key) -> String {
+        "a deployment has left the instances of \(pool) on different releases; apply the jobs file "
+            + "again, or run 'holdfast undo \(shell: pool)'"
+    }
+}
+
+extension Deployment {
+    /// One sentence about the deployment's progress or outcome, for the status, events and alerts.
+    package var summary: String {
+        let progress =
+            "\(self.doneCount) of \(self.markCount) done"
+            + (self.waitsFor.map { ", waiting for \($0)" } ?? "")
+        let cause = self.failure.map { ": \($0)" } ?? ""
+        let state =
+            switch self.state {
+            case .staging: "is receiving its jobs"
+            case .rolling: "is in progress: \(progress)"
+            case .pruning: "is deleting jobs: \(progress)"
+            case .reverting: "has failed\(cause); it is being reverted: \(progress)"
+            case .succeeded: "has succeeded"
+            case .failed where self.isReverted == true: "has failed and was reverted\(cause)"
+            case .failed where self.isReverted == false:
+                "has failed, and was not completely reverted\(cause)"
+            case .failed: "has failed\(cause)"
+            case .superseded where self.successor > 0:
+                "was superseded by deployment \(self.successor)"
+            case .superseded: "was ended\(cause)"
+            case .abandoned: "was abandoned\(cause)"
+            }
+        return
+            "deployment \(self.number) (\(self.options.kind.verb)\(self.subject.map { " " + $0 } ?? "")) \(state)"
+    }
+}

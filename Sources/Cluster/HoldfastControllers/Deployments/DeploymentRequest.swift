@@ -1,0 +1,72 @@
+package import HoldfastCore
+package import HoldfastNode
+package import HoldfastRecords
+
+/// One batch of a deployment, which the accepting agent has validated and authorized.
+package struct DeploymentRequest: Sendable {
+    package struct Job: Sendable {
+        package let key: Key
+        package let target: DeploymentTarget
+        /// The revision that the job must have (C25).
+        package var expectedRevision: UInt64?
+        /// The `KeyRecord.fence` on which the target is based.
+        package var expectedFence: UInt64?
+
+        package init(_ key: Key, _ target: DeploymentTarget, ifRevision: UInt64? = nil) {
+            (self.key, self.target, self.expectedRevision) = (key, target, ifRevision)
+        }
+
+        package init(_ job: RollbackPlan.Job) {
+            self.init(job.key, job.target)
+            self.expectedFence = job.fence
+        }
+    }
+
+    /// What a committed deployment will do to one job.
+    package struct Effect: Equatable, Sendable {
+        package var change: DeploymentMark.Change
+        /// The job's present revision, or 0.
+        package var revision: UInt64
+        package var previousSet: String?
+    }
+
+    /// The reason why a deployment was not committed, and will change no job.
+    package enum Refusal: Equatable, Sendable {
+        case locked([Key: LockState])
+        /// The job does not have the expected revision or mark.
+        case conflict(Key, KeyRecord)
+        case unknownKey(Key)
+        /// An earlier batch has named the job.
+        case duplicate(Key)
+        /// A restart has met the open deployment with this number.
+        case inProgress(Key, UInt64)
+        case superseded(by: UInt64)
+        /// The deployment has ended, or is not one that this client may extend.
+        case notStaging
+        /// Too many deployments are open, or another one has been staging for too long.
+        case busy
+        case canceled
+        /// The node has not performed a read or a write.
+        case failed(NodeResponse)
+    }
+
+    package enum Result: Equatable, Sendable {
+        /// The batch is staged, and the deployment is committed if it was the last one.
+        case staged(Deployment, [Effect])
+        case refused(Refusal)
+        /// The deployment with this number may have been committed.
+        case unknown(UInt64)
+    }
+
+    package let options: Deployment.Options
+    package let jobs: [Job]
+    /// A random ID, by which the agent recognizes its own writes.
+    package let nonce: UInt64
+    /// The deployment that an earlier batch has opened.
+    package var continues: UInt64?
+    package var isLast = true
+
+    package init(_ options: Deployment.Options, _ jobs: [Job], nonce: UInt64) {
+        (self.options, self.jobs, self.nonce) = (options, jobs, nonce)
+    }
+}

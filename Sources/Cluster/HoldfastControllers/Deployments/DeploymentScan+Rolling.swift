@@ -1,0 +1,260 @@
+import HoldfastCore
+import HoldfastNode
+import HoldfastRecords
+
+/// Makes the changes in order, and decides the outcome of the deployment (C36).
+extension DeploymentScan {
+    /// What keeps the dependents of a job from changing, among that job and its own dependencies.
+    struct Obstacles {
+        /// A job of this deployment that does not have its target yet.
+        var unapplied: Key?
+        /// A job of this deployment that has not succeeded under its target.
+        var unproven: Key?
+        /// The one-time jobs that have yet to succeed under their present definitions.
+        var unfinished: Set<Key> = []
+
+        mutating func add(_ other: Obstacles) {
+            self.unapplied = self.unapplied ?? other.unapplied
+            self.unproven = self.unproven ?? other.unproven
+            self.unfinished.formUnion(other.unfinished)
+        }
+    }
+
+    private static let maxDependencyDepth = 64
+
+    mutating func roll(_ jobs: [Job], _ row: Deployment) {
+        let isRevert = row.state == .reverting
+        self.row?.doneCount = row.markCount - UInt32(jobs.count { $0.mark.isInProgress })
+        let changes = jobs.filter { $0.change != .delete }
+        // The deletions have begun, and a failure can no longer stop the deployment.
+        guard row.state != .pruning else { return self.prune(jobs, row) }
+        let failures = changes.filter { $0.hasFailed || $0.phase == .blocked }
+        let broken = changes.first { $0.hasFailed && $0.change != .keep }
+        // mutant c36FailureStopsAllSteps: false
+        let isHalted = broken != nil && !isRevert && row.isLaunched
+        if let broken, !isRevert, row.options.revertsOnFailure {
+            return self.fail(with: broken, in: .reverting)
+        }
+        var gates: Set<Key> = []
+        self.promote(changes, failures, isHalted: isHalted, row, &gates)
+        // Until the first changes are all made, a failure must not make their order matter.
+        if self.requests.isEmpty { self.row?.isLaunched = true }
+        for job in changes where job.mark.attempt.hasRelapsed && job.phase == .succeeded {
+            self.judge(job, .failed)
+        }
+        for job in changes where job.phase == .started && !gates.contains(job.key) {
+            self.watch(job, row)
+        }
+        self.row?.waitsFor = self.waitsFor.map(RunDetails.truncated)
+        guard self.requests.isEmpty, self.waitsFor == nil else { return }
+        let held = changes.first { !$0.phase.isApplied }
+        guard let culprit = broken ?? failures.first ?? held else {
+            return jobs.count > changes.count && !isRevert
+                ? self.end(.pruning) : self.prune(jobs, row)
+        }
+        if !isRevert, broken == nil, held == nil { self.row?.isDelivered = true }
+        let reverts = !isRevert && row.options.revertsOnFailure && held != nil
+        self.fail(with: culprit, in: reverts ? .reverting : .failed)
+    }
+
+    private mutating func fail(with job: Job, in state: Deployment.State) {
+        let attempt = job.mark.attempt
+        var text = attempt.note ?? "cannot be changed, because its dependencies wait for it"
+        if let run = attempt.failedRun, job.hasFailed {
+            text =
+                (attempt.note ?? "failed") + " on \(run.session.host): "
+                + run.termination.text(run.cause, run.details)
+        } else if job.phase == .blocked {
+            text = "was not changed, because \(text)"
+        }
+        if self.row?.culprit == nil { self.row?.culprit = job.key }
+        self.end(state, because: "\(job.key) \(text)")
+    }
+
+    // MARK: Promotion
+
+    /// Requests the changes that are due.
+    ///
+    /// `gates` receives the one-time jobs for whose success a change waits.
+    private mutating func promote(
+        _ jobs: [Job], _ failures: [Job], isHalted: Bool, _ row: Deployment, _ gates: inout Set<Key>
+    ) {
+        let failedPools = Set(failures.compactMap(\.key.template))
+        var busyPools = Set(
+            jobs.filter { $0.phase == .started || $0.phase == .waiting }.compactMap(\.key.template))
+        var (turns, awaited) = ([Job](), [Key: [Job]]())
+        for job in jobs where job.phase.isPending {
+            let hasFailedSibling = job.key.template.map(failedPools.contains) == true
+            if job.phase == .waiting {
+                if isHalted || hasFailedSibling {
+                    self.judge(job, .blocked, "\(failures[0].key) has failed")
+                } else if job.record.isServing {
+                    self.waitsFor = self.waitsFor ?? "the other instances, before \(job.key) stops"
+                } else {
+                    self.promote(job)
+                }
+                continue
+            }
+            guard job.change == .keep || !isHalted else { continue }
+            if job.change != .keep {
+                let (isHeld, unfinished) = self.obstacles(to: job)
+                for key in unfinished { awaited[key, default: []].append(job) }
+                guard !isHeld, unfinished.isEmpty, !self.awaitsMigration(job, row) else { continue }
+            }
+            guard job.mark.isInstance, job.record.isServing, job.record.isInterruptedByMark else {
+                self.promote(job)
+                if let pool = job.key.template { busyPools.insert(pool) }
+                continue
+            }
+            if hasFailedSibling { continue }
+            turns.append(job)
+        }
+        // The instances that are not ready come first, because their failure costs nothing.
+        for job in turns.sorted(by: {
+            ($0.key.text.utf8.count, $0.key) < ($1.key.text.utf8.count, $1.key)
+        }) {
+            guard let pool = job.key.template, busyPools.insert(pool).inserted else { continue }
+            self.promote(job)
+        }
+        for (key, dependents) in awaited.sorted(by: { $0.key < $1.key }) {
+            self.awaitSuccess(of: key, for: dependents, row)
+            gates.insert(key)
+        }
+    }
+
+    private mutating func promote(_ job: Job) {
+        guard let floor = self.saveRevision(of: job) else { return }
+        var promotion = DeploymentStep.Promotion()
+        promotion.revisionFloor = floor
+        promotion.hasDependent = self.hasDependent(job)
+        let old = job.record.job?.spec
+        guard let spec = job.mark.target?.spec ?? old else {
+            return self.send(.promote(promotion), to: job)
+        }
+        promotion.hasHost = self.cache.hasHost(for: spec.placement, among: self.candidates)
+        let isHeld = job.record.holder.map { !self.cache.isClosed($0.session) } == true
+        promotion.isStranded =
+            job.mark.isInstance && !promotion.hasHost && !isHeld && job.record.token > 0
+            && old?.placement == spec.placement
+        self.send(.promote(promotion), to: job, needsClusterTime: spec.schedule != nil)
+    }
+
+    /// Returns whether the job must wait for a job of this deployment, and the one-time jobs that it waits for.
+    private mutating func obstacles(to job: Job) -> (isHeld: Bool, unfinished: [Key]) {
+        let spec = job.mark.target?.spec ?? job.record.job?.spec
+        var found = Obstacles()
+        for key in spec?.dependencies ?? [] { found.add(self.obstacles(behind: key, depth: 0)) }
+        guard found.unapplied == nil else { return (true, []) }
+        // An earlier revision of a job could always start (C17).
+        let isGated = !job.mark.isRestoration && job.change != .restart
+        let unfinished = found.unfinished.filter { [cache] key in
+            // mutant c36MigrationIsAwaited: false
+            isGated && cache.keys[key]?.record.delaysChange(ofDependent: job.record.job) != false
+        }
+        // A new job has nothing to lose, and waits for its dependencies by itself.
+        // mutant c36DependencyIsAwaited: false
+        let isHeld = job.change != .create && found.unproven != nil
+        return (isHeld, unfinished.sorted())
+    }
+
+    private mutating func obstacles(behind key: Key, depth: Int) -> Obstacles {
+        if let known = self.obstacles[key] { return known }
+        var found = Obstacles()
+        if self.cache.unreadable.contains(.key(key)) { found.unfinished = [key] }
+        guard let record = self.cache.keys[key]?.record, depth < Self.maxDependencyDepth else {
+            return found
+        }
+        if let mark = record.mark, mark.number == self.number, mark.attempt.change != .delete {
+            if !mark.attempt.phase.isApplied { found.unapplied = key }
+            if mark.attempt.phase != .succeeded || mark.attempt.hasRelapsed { found.unproven = key }
+        }
+        if record.awaitsSuccess { found.unfinished = [key] }
+        // Concurrent deployments can create a cycle.
+        self.obstacles[key] = found
+        for other in record.job?.spec.dependencies ?? [] {
+            found.add(self.obstacles(behind: other, depth: depth + 1))
+        }
+        self.obstacles[key] = found
+        return found
+    }
+
+    /// Returns whether any job depends on a one-time job, now or under a staged definition.
+    mutating func hasDependent(_ job: Job) -> Bool {
+        guard
+            [job.record.job?.spec, job.mark.target?.spec].contains(where: {
+                $0?.isOneTime == true && $0?.restart.condition != .never
+            })
+        else { return false }
+        if self.dependencies == nil { self.cost += self.cache.keys.count / 10 }
+        let all =
+            self.dependencies
+            ?? Set(
+                self.cache.keys.values.lazy.map(\.record).flatMap {
+                    ($0.job?.spec.dependencies ?? []) + ($0.mark?.target?.spec?.dependencies ?? [])
+                })
+        self.dependencies = all
+        return all.contains(job.key)
+    }
+
+    // MARK: Deletion
+
+    /// Deletes the jobs that nothing needs, and then ends the deployment.
+    private mutating func prune(_ jobs: [Job], _ row: Deployment) {
+        let pending = jobs.filter { $0.change == .delete && $0.phase.isPending }
+        let reasons = self.reasonsToKeep(pending)
+        let saved = Set(
+            jobs.filter { $0.change == .delete }.prefix(RevisionHistory.maxSavedDeletions).map(
+                \.key))
+        for job in pending {
+            if let reason = reasons[job.key] {
+                self.judge(job, .blocked, reason)
+            } else if !self.awaitsMigration(job, row),
+                self.saveRevision(of: job, savesOnlyRevision: saved.contains(job.key)) != nil
+            {
+                var promotion = DeploymentStep.Promotion()
+                promotion.hasDependent = self.hasDependent(job)
+                self.send(.promote(promotion), to: job)
+            }
+        }
+        self.row?.waitsFor = self.waitsFor.map(RunDetails.truncated)
+        guard pending.isEmpty else { return }
+        guard row.state == .reverting else { return self.end(.succeeded) }
+        // A revision that this deployment has installed remains if its predecessor was not kept.
+        self.row?.isReverted = !jobs.contains {
+            $0.mark.reverted?.change == .replace
+                && $0.record.job?.revision?.lineage.release == row.number
+        }
+        self.end(.failed)
+    }
+
+    /// Returns why each of these jobs is still needed, if it is.
+    private mutating func reasonsToKeep(_ jobs: [Job]) -> [Key: String] {
+        guard !jobs.isEmpty else { return [:] }
+        var (reasons, removable) = ([Key: String](), Set<Key>())
+        for job in jobs {
+            if self.cache.tasks[job.key]?.isDone == false
+                || self.cache.firstUnreadable(inQueue: job.key) != nil
+            {
+                reasons[job.key] = "the queue has unfinished tasks"
+            } else if job.mark.isRevert, job.record.token > job.record.definitionToken,
+                job.record.job?.spec.isMigration(hasDependent: false) == true
+            {
+                reasons[job.key] = "it has run, and must not run again with the next deployment"
+            } else {
+                removable.insert(job.key)
+            }
+        }
+        self.cost += self.cache.keys.count / 10
+        var dependents = self.cache.keys.filter {
+            $0.value.record.job?.spec.dependencies.isEmpty == false && !removable.contains($0.key)
+        }.keys.sorted()
+        while let dependent = dependents.popLast() {
+            for key in self.cache.keys[dependent]?.record.job?.spec.dependencies ?? []
+            where removable.remove(key) != nil {
+                reasons[key] = "'\(dependent)' depends on it"
+                dependents.append(key)
+            }
+        }
+        return reasons
+    }
+}

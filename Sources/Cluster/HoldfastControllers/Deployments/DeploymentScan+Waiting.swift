@@ -1,0 +1,168 @@
+import HoldfastCore
+import HoldfastNode
+import HoldfastRecords
+
+/// The timer of a deployment's wait for one job (C36).
+struct DeploymentWait: Sendable {
+    /// How long a job may make no progress, unless the user has set a timeout.
+    private static let defaultLimit = Duration.seconds(30)
+    /// A process that is stuck in the kernel outlasts every grace period.
+    private static let ceiling = Duration.seconds(3600)
+
+    enum Progress {
+        case none
+        /// The job is stopping or starting, which its own settings bound.
+        case bounded
+        /// A migration is running, or a wait with its own timer comes first.
+        case unbounded
+    }
+
+    /// The job's generation, because a new definition starts a new wait.
+    let generation: UInt64?
+    private let startedAt: ClockReading
+    private var progressAt: ClockReading
+    private var unboundedAt: ClockReading
+    private var lastToken: Token?
+
+    init(for record: KeyRecord?, at now: ClockReading) {
+        (self.generation, self.lastToken) = (record?.job?.generation, record?.lastOutcome?.token)
+        (self.startedAt, self.progressAt, self.unboundedAt) = (now, now, now)
+    }
+
+    /// Notes the job's latest state, and returns whether the wait is over.
+    mutating func hasExpired(
+        _ record: KeyRecord?, _ progress: Progress, timeout: Duration?, at now: ClockReading
+    ) -> Bool {
+        if let timeout { return now.voterElapsed(since: self.startedAt) >= timeout }
+        if progress != .none { self.progressAt = now }
+        if progress == .unbounded { self.unboundedAt = now }
+        let elapsed = now.voterElapsed(since: self.unboundedAt)
+        if let last = record?.lastOutcome, exchange(&self.lastToken, with: last.token) != last.token
+        {
+            // A job that never becomes ready would otherwise make progress forever.
+            if last.status == .failed, elapsed >= Self.defaultLimit { return true }
+            if last.status != .failed { self.progressAt = now }
+        }
+        return now.voterElapsed(since: self.progressAt) >= Self.defaultLimit
+            || elapsed >= Self.ceiling + (record?.job?.spec.readinessLimit ?? .zero)
+    }
+}
+
+/// Waits for changed jobs and for migrations.
+extension DeploymentScan {
+    /// Decides the outcome of a job that has its target, or keeps waiting for it.
+    mutating func watch(_ job: Job, _ row: Deployment) {
+        let record = job.record
+        guard let spec = record.job?.spec, record.job?.isWanted == true else {
+            return self.judge(job, .succeeded)
+        }
+        guard record.idleReason != .held else {
+            return self.judge(job, .failed, "is \(JobIdleReason.heldText)")
+        }
+        let last = record.lastOutcome.flatMap { $0.token > job.mark.attempt.baseline ? $0 : nil }
+        let hasHost = self.cache.hasHost(for: spec.placement, among: self.candidates)
+        let isDone =
+            record.isScheduled || !spec.hasOwnProcess
+            ? hasHost
+            : record.idleReason == .finished || last?.status == .succeeded && record.holder == nil
+        guard !isDone else { return self.judge(job, .succeeded) }
+        let minimum = row.options.minimumHealthyTime
+        if !record.isScheduled, let uptime = self.cache.readyTime(of: job.key, record, at: self.now)
+        {
+            // mutant c36MinimumHealthyTime: true
+            guard uptime >= minimum else {
+                // The timeout is for becoming ready, so it does not cut the healthy time short.
+                return self.wait("\(job.key) to stay ready for \(DurationFormat.format(minimum))")
+            }
+            return self.judge(job, .succeeded)
+        }
+        let unmet = self.cache.unmetDependency(of: job.key, record, at: self.time)
+        let dependency = unmet.flatMap { self.job($0.key) }
+        if let dependency, dependency.hasFailed {
+            return self.judge(
+                job, .failed, "is waiting for \(dependency.key), which is not running")
+        }
+        let progress =
+            dependency?.mark.isInProgress == true ? .unbounded : self.progress(job.key, record)
+        let reason =
+            unmet?.text ?? (hasHost ? nil : self.cache.noHostReason(spec.placement))
+            ?? (record.holder?.isReady == false ? spec.readinessText : nil)
+        guard self.hasExpired(job.key, record, progress, row) else {
+            return self.wait("\(job.key) to start" + (reason.map { " (\($0))" } ?? ""))
+        }
+        let hasFailedRun = job.mark.attempt.failedRun != nil
+        self.judge(
+            job, .failed,
+            hasFailedRun ? nil : "is not running yet" + (reason.map { ": \($0)" } ?? ""))
+    }
+
+    /// Waits for a one-time job whose success must precede the changes of `dependents` (C17).
+    mutating func awaitSuccess(of key: Key, for dependents: [Job], _ row: Deployment) {
+        let (record, marked) = (self.cache.keys[key]?.record, self.job(key))
+        guard marked?.hasFailed != true else { return }
+        let problem: String
+        if record?.job?.canStartOnDemand == true {
+            self.requests.append((key, .change(key, .automatic(.startForDependent))))
+            return
+        } else if let record, record.shouldRun {
+            let isRunning = record.holder != nil && record.restarts == 0
+            guard
+                self.hasExpired(
+                    key, record, isRunning ? .unbounded : self.progress(key, record), row)
+            else { return self.wait("\(key) to finish") }
+            problem = "has not finished yet"
+        } else if let record {
+            problem = record.job?.isWanted == true ? "has not succeeded" : "is stopped"
+        } else {
+            problem = "can only be read by a newer version of Holdfast"
+        }
+        if let marked { return self.judge(marked, .failed, problem) }
+        for job in dependents { self.judge(job, .blocked, "\(key) \(problem)") }
+    }
+
+    /// Returns whether the job's change must wait, because it would interrupt a migration (C35).
+    mutating func awaitsMigration(_ job: Job, _ row: Deployment) -> Bool {
+        guard job.record.holder != nil, job.record.isInterruptedByMark,
+            job.record.runsMigration()
+                || job.record.runsMigration(hasDependent: self.hasDependent(job))
+        else { return false }
+        if self.hasExpired(job.key, job.record, .unbounded, row) {
+            self.judge(job, .blocked, "it is still running, and only 'holdfast stop' interrupts it")
+        } else {
+            self.wait("the present run of \(job.key) to end")
+        }
+        return true
+    }
+
+    private func job(_ key: Key) -> Job? {
+        guard let record = self.cache.keys[key]?.record, let mark = record.mark,
+            mark.number == self.number
+        else { return nil }
+        return Job(key: key, record: record, mark: mark)
+    }
+
+    private mutating func wait(_ text: @autoclosure () -> String) {
+        if self.waitsFor == nil { self.waitsFor = text() }
+    }
+
+    private func progress(_ key: Key, _ record: KeyRecord) -> DeploymentWait.Progress {
+        guard let holder = record.holder else {
+            return self.cache.isDependencyInProgress(of: key, record, at: self.time)
+                ? .unbounded : .none
+        }
+        let isStopping = holder.isStopping || holder.generation != record.job?.generation
+        return isStopping || record.job?.spec.needsRunner == true ? .bounded : .none
+    }
+
+    private mutating func hasExpired(
+        _ key: Key, _ record: KeyRecord, _ progress: DeploymentWait.Progress, _ row: Deployment
+    ) -> Bool {
+        let earlier = self.memory.waits[key] ?? self.earlierWaits[key]
+        var wait =
+            earlier.flatMap { $0.generation == record.job?.generation ? $0 : nil }
+            ?? DeploymentWait(for: record, at: self.now.clocks)
+        defer { self.memory.waits[key] = wait }
+        // mutant c36WaitHasTimeout: return false
+        return wait.hasExpired(record, progress, timeout: row.options.timeout, at: self.now.clocks)
+    }
+}

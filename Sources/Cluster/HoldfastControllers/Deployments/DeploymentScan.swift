@@ -1,0 +1,215 @@
+import HoldfastCore
+import HoldfastNode
+import HoldfastRecords
+
+/// Decides the next steps of one deployment from the cached records (C34 to C37).
+struct DeploymentScan {
+    /// What one scan leaves for the next.
+    ///
+    /// A controller that lacks it only waits longer.
+    struct Memory: Sendable {
+        var waits: [Key: DeploymentWait] = [:]
+        /// The row and the number of marks, and since when they have been the same.
+        var standstill: (row: Deployment, count: Int, since: ClockReading)?
+        /// The jobs whose saved revisions a quorum has returned.
+        var readHistories: Set<Key> = []
+    }
+
+    struct Job {
+        let key: Key
+        let record: KeyRecord
+        let mark: DeploymentMark
+
+        var phase: DeploymentMark.Phase { self.mark.attempt.phase }
+        var change: DeploymentMark.Change { self.mark.attempt.change }
+        var hasFailed: Bool { self.phase == .failed || self.mark.attempt.hasRelapsed }
+    }
+
+    let number: UInt64
+    let cache: ClusterCache
+    let now: EventTime
+    var memory: Memory
+    /// The row as it should be written.
+    var row: Deployment?
+    var requests: [(key: Key, request: NodeRequest)] = []
+    /// The work of the scan, in units of one marked job.
+    var cost = 0
+    /// The waits of the previous scan.
+    ///
+    /// Those that this scan does not continue are forgotten.
+    let earlierWaits: [Key: DeploymentWait]
+    /// The object of the first wait.
+    var waitsFor: String?
+    var obstacles: [Key: Obstacles] = [:]
+    /// The dependencies of all jobs, which only some one-time jobs need.
+    var dependencies: Set<Key>?
+    let candidates: [PlacementOrder.Candidate]
+
+    var time: WallTime { self.cache.clusterTime(at: self.now) }
+
+    init(_ number: UInt64, _ memory: Memory, _ cache: ClusterCache, at now: EventTime) {
+        (self.number, self.cache, self.now) = (number, cache, now)
+        (self.memory, self.earlierWaits, self.row) = (
+            memory, memory.waits, cache.deployments[number]
+        )
+        self.memory.waits = [:]
+        self.candidates = cache.candidates(at: now)
+    }
+
+    mutating func run() {
+        guard let row = self.row, row.isOpen else { return self.closeMarks() }
+        guard self.number > self.cache.recoveryBase else {
+            return self.end(.abandoned, because: "the cluster was recovered")
+        }
+        let count = self.cache.index.marks[self.number]?.count ?? 0
+        // mutant c33AllMarksAreAwaited: true
+        let isComplete = count == row.markCount
+        // mutant c33CommitIsAwaited: false
+        let isStaging = row.state == .staging
+        guard !isStaging, isComplete else { return self.awaitMarks(row, count) }
+        self.memory.standstill = nil
+        let jobs = self.jobs()
+        if let deleted = jobs.first(where: { $0.mark.isClosed && $0.change != .delete }) {
+            self.row?.culprit = row.culprit ?? deleted.key
+            return self.end(.superseded, because: "\(deleted.key) was deleted")
+        }
+        let open = jobs.filter { !$0.mark.isClosed }
+        if row.state == .reverting, open.contains(where: { !$0.mark.isRevert }) {
+            return self.stageRevert(of: open, row)
+        }
+        // The cached row is older than the marks.
+        guard row.state == .reverting || !open.contains(where: \.mark.isRevert) else { return }
+        self.roll(open, row)
+    }
+
+    private mutating func jobs() -> [Job] {
+        self.cost += self.cache.index.marks[self.number]?.count ?? 0
+        return (self.cache.index.marks[self.number]?.all ?? []).compactMap { [cache] key in
+            guard let record = cache.keys[key]?.record, let mark = record.mark else { return nil }
+            return Job(key: key, record: record, mark: mark)
+        }
+    }
+
+    mutating func end(_ state: Deployment.State, because failure: String? = nil) {
+        let time = self.time
+        self.row?.enter(state, because: failure, at: time)
+        self.row?.isLaunched = true
+    }
+
+    mutating func send(_ action: DeploymentStep.Action, to job: Job, needsClusterTime: Bool = false)
+    {
+        let step = DeploymentStep(self.number, isRevert: job.mark.isRevert, action)
+        self.requests.append(
+            (job.key, .change(job.key, .deploy(step, needsClusterTime: needsClusterTime))))
+    }
+
+    mutating func judge(_ job: Job, _ phase: DeploymentMark.Phase, _ note: String? = nil) {
+        self.requests.append((job.key, .change(job.key, .deploy(.judge(job.record, phase, note)))))
+    }
+
+    /// Ends a deployment whose stager has died, or whose marks cannot be found.
+    private mutating func awaitMarks(_ row: Deployment, _ count: Int) {
+        var standstill = self.memory.standstill ?? (row, count, self.now.clocks)
+        if standstill.row != row || standstill.count != count {
+            standstill = (row, count, self.now.clocks)
+        }
+        self.memory.standstill = standstill
+        // mutant c33StagingIsAbandoned: false
+        guard self.now.clocks.voterElapsed(since: standstill.since) >= Deployment.stagingTimeout
+        else { return }
+        guard row.state != .staging else {
+            return self.end(.abandoned, because: "its client or agent has stopped sending the jobs")
+        }
+        let hasUnreadable = self.cache.unreadable.all.contains { $0.jobKey != nil }
+        self.end(
+            hasUnreadable ? .failed : .superseded,
+            because: hasUnreadable
+                ? "only a newer version of Holdfast than that of \(self.cache.host) can read its jobs"
+                : "one of its jobs was deleted")
+    }
+
+    private mutating func closeMarks() {
+        let ledger = self.cache.deployments
+        // This host has not learned of the opening yet.
+        guard self.number <= max(ledger.counter, self.cache.recoveryBase) else { return }
+        let isDelivered = ledger.isDelivered(self.number)
+        // mutant x2FenceOutlastsStaging: false
+        let keepsFences = ledger.isStaging(below: self.number)
+        var isSettled = true
+        for job in self.jobs() where !job.mark.isClosed && (!isDelivered || job.record.hasLooseMark)
+        {
+            isSettled = false
+            // A closed mark without a job is collected, and the earlier deployment would not meet it.
+            guard job.record.job != nil || !keepsFences else { continue }
+            self.send(
+                .close(isDelivered: isDelivered, isCommitted: self.row?.isCommitted == true),
+                to: job)
+        }
+        if isSettled { self.row?.isSettled = true }
+    }
+
+    // MARK: Reverting (C37)
+
+    private mutating func stageRevert(of jobs: [Job], _ row: Deployment) {
+        let unstaged = Dictionary(jobs.filter { !$0.mark.isRevert }.map { ($0.key, $0) }) { $1 }
+        let groups = Dictionary(grouping: jobs.map(\.key)) { $0.template ?? $0 }
+        for (name, marked) in groups.sorted(by: { $0.key < $1.key })
+        where marked.contains(where: { unstaged[$0] != nil }) {
+            let all = Set(marked).union(self.cache.index.pools[name]?.all ?? []).sorted()
+            let plan = RollbackPlan(reverting: row, among: all, self.cache)
+            let unread = plan.lost.filter { !self.memory.readHistories.contains($0) }
+            guard unread.isEmpty else {
+                self.requests += unread.map {
+                    ($0, .readEntry(RevisionHistory.entry(of: $0), within: nil))
+                }
+                continue
+            }
+            for planned in plan.jobs {
+                guard let job = unstaged[planned.key] else { continue }
+                self.send(.revert(planned.target), to: job)
+            }
+        }
+    }
+
+    // MARK: Saved revisions (C25)
+
+    /// Returns the highest saved revision number once the job may change, and until then saves its revision.
+    ///
+    /// Without `savesOnlyRevision`, a job that has no earlier revisions is deleted without a trace.
+    mutating func saveRevision(of job: Job, savesOnlyRevision: Bool = true)
+        -> UInt64?
+    {
+        guard job.change != .keep, job.change != .restart else { return 0 }
+        let entry = RevisionHistory.entry(of: job.key)
+        guard !self.cache.unreadable.contains(entry.register) else {
+            self.judge(job, .blocked, "only a newer version of Holdfast can read its revisions")
+            return nil
+        }
+        let stored = self.cache.entries[entry]?.record
+        var history = RevisionHistory(in: stored)
+        let floor = history.revisions.first?.number ?? 0
+        let isDeletion = job.change == .delete
+        if var current = JobRevision(
+            of: job.record, tasks: self.cache.tasks[job.key], at: self.time)
+        {
+            if isDeletion, !job.mark.isRestoration { current.prunedBy = self.number }
+            // A higher number shows that this cache is stale.
+            guard floor <= current.number, floor > 0 || savesOnlyRevision else { return floor }
+            let saved = history[current.number]
+            // mutant c25RevisionIsSaved: true
+            let isSaved =
+                saved?.info == current.info && saved?.isComplete == current.isComplete
+                && saved?.prunedBy == current.prunedBy
+            if isSaved, isDeletion == (stored?.bindings.timeToLive != nil) { return floor }
+            history.save(current)
+        } else if stored?.hasValue != true || stored?.bindings.timeToLive == nil || isDeletion {
+            return floor
+        }
+        // Rewriting the revisions of a deleted job that returns cancels their expiry.
+        let write = NodeRequest.write(
+            history.bytes, to: entry, if: .unchanged(stored),
+            keep: isDeletion ? RevisionHistory.retention : nil, at: self.time)
+        self.requests.append((job.key, write))
+        return nil
+    }
+}

@@ -1,0 +1,313 @@
+import HoldfastCore
+import HoldfastNode
+import HoldfastRecords
+
+/// The progress of one `DeploymentRequest` (C33).
+///
+///     opening ──▶ reading ──▶ superseding ⇄ marking ──▶ committing
+///                    └────────────┴────────────┴──▶ abandoning
+///
+/// All jobs are read before any other deployment is superseded, so that a refusal rarely disturbs one.
+struct DeploymentStaging: Sendable {
+    private enum Phase: Equatable {
+        case opening, reading, superseding, marking, committing
+        case abandoning(DeploymentRequest.Refusal)
+    }
+
+    /// How long requests may fail before the client is told.
+    private static let patience = Duration.seconds(10)
+    private static let renewalInterval = Deployment.stagingTimeout / 4
+
+    let request: DeploymentRequest
+    private(set) var result: DeploymentRequest.Result?
+    private var phase = Phase.opening
+    /// The phase for which the ledger request in flight was made.
+    private var editedPhase: Phase?
+    /// The deployment's row, as of its opening or the start of this batch.
+    private var row: Deployment?
+    /// A ledger that is at least as recent as the opening, and as the last superseding.
+    private var ledger = DeploymentLedger(in: nil)
+    /// The indices of the jobs to read or mark next, last first.
+    private var queue: [Int] = []
+    /// The indices of the jobs that are marked once the owners have ended.
+    private var unmarked: [Int] = []
+    /// The fence that was read for each job that needs a mark.
+    private var fences: [UInt64?]
+    private var effects: [DeploymentRequest.Effect]
+    private var markCount: UInt32 = 0
+    private var firstMarked: Int?
+    /// The open deployments that have marked one of the jobs.
+    private var owners: Set<UInt64> = []
+    private var locks: [Key: LockState] = [:]
+    private var window = RequestWindow()
+    private var startedAt: ClockReading?
+    private var progressAt: ClockReading?
+    private var renewedAt: ClockReading?
+    /// When the ledger was last read in vain, because this request must wait for others.
+    private var pausedAt: ClockReading?
+    private var isCommitInDoubt = false
+
+    init(_ request: DeploymentRequest) {
+        self.request = request
+        self.fences = Array(repeating: nil, count: request.jobs.count)
+        self.effects = Array(
+            repeating: .init(change: .keep, revision: 0), count: request.jobs.count)
+    }
+
+    /// Gives up the deployment, unless its commit may have been sent.
+    mutating func refuse(_ refusal: DeploymentRequest.Refusal) {
+        if case .abandoning = self.phase { return }
+        guard self.phase != .committing else { return }
+        (self.phase, self.queue) = (.abandoning(refusal), [])
+    }
+
+    private static func age(_ time: ClockReading?, _ now: EventTime) -> Duration {
+        time.map(now.clocks.voterElapsed) ?? .zero
+    }
+
+    // MARK: The ledger
+
+    private func isRenewalDue(_ now: EventTime) -> Bool {
+        Self.age(self.renewedAt, now) >= Self.renewalInterval
+    }
+
+    func needsLedger(at now: EventTime) -> Bool {
+        guard self.pausedAt == nil || Self.age(self.pausedAt, now) >= .milliseconds(50) else {
+            return false
+        }
+        return self.phase != .reading && self.phase != .marking || self.isRenewalDue(now)
+    }
+
+    private func ownRow(in ledger: DeploymentLedger) -> Deployment? {
+        if let number = self.row?.number ?? self.request.continues { return ledger[number] }
+        return ledger.rows.last { $0.nonce == self.request.nonce }
+    }
+
+    /// Makes this request's change in a ledger that may be stale, and may already include it.
+    mutating func edit(_ ledger: inout DeploymentLedger, _ cache: ClusterCache, at now: EventTime) {
+        let time = cache.clusterTime(at: now)
+        (self.editedPhase, self.pausedAt) = (self.phase, nil)
+        guard var row = self.ownRow(in: ledger) else {
+            guard self.phase == .opening, self.request.continues == nil else { return }
+            return ledger.open(
+                self.request.options, nonce: self.request.nonce, above: cache.recoveryBase, at: time
+            )
+        }
+        guard self.mayExtend(row, cache) else { return }
+        defer { ledger[row.number] = row }
+        if self.isRenewalDue(now) { row.updatedAt = time }
+        switch self.phase {
+        case .opening, .reading, .marking: break
+        case .superseding:
+            for number in self.owners where ledger[number]?.isOpen == true {
+                ledger[number]?.successor = row.number
+                ledger[number]?.enter(.superseded, at: time)
+            }
+        case .committing:
+            guard row.batchCount == self.row?.batchCount else { return }
+            (row.nonce, row.batchCount) = (self.request.nonce, row.batchCount + 1)
+            (row.markCount, row.subject) = (
+                row.markCount + self.markCount, row.subject ?? self.subject
+            )
+            guard self.request.isLast else { return }
+            (row.isCommitted, row.isLaunched) = (true, row.markCount == 0)
+            row.enter(row.markCount == 0 ? .succeeded : .rolling, at: time)
+        case .abandoning(.superseded(let successor)):
+            row.successor = successor
+            row.enter(.superseded, at: time)
+        case .abandoning: row.enter(.abandoned, at: time)
+        }
+    }
+
+    private func mayExtend(_ row: Deployment, _ cache: ClusterCache) -> Bool {
+        // An operator must not decide when an administrator's deployment is complete.
+        row.state == .staging && row.number > cache.recoveryBase
+            && row.options.role == self.request.options.role
+    }
+
+    /// Handles the ledger that a quorum has returned after `edit`.
+    mutating func receive(_ ledger: DeploymentLedger, _ cache: ClusterCache, at now: EventTime) {
+        guard self.editedPhase == self.phase else { return }
+        let row = self.ownRow(in: ledger)
+        if row?.updatedAt != self.ownRow(in: self.ledger)?.updatedAt { self.renewedAt = now.clocks }
+        self.ledger = ledger
+        if self.phase != .reading, self.phase != .marking { self.progressAt = now.clocks }
+        if self.phase == .committing, let row, row.nonce == self.request.nonce,
+            row.batchCount > self.row?.batchCount ?? 0
+        {
+            return self.result = .staged(row, self.effects)
+        }
+        guard let row, self.mayExtend(row, cache),
+            row.batchCount == self.row?.batchCount ?? row.batchCount
+        else { return self.end(finding: row, at: now) }
+        switch self.phase {
+        case .opening:
+            // Otherwise the earlier deployment would meet the restart's mark, and give up.
+            if self.request.options.kind == .restart, ledger.isStaging(below: row.number) {
+                return self.pause(upTo: Deployment.stagingTimeout + Self.patience, at: now)
+            }
+            (self.row, self.phase) = (row, .reading)
+            self.queue = self.request.jobs.indices.reversed()
+        case .superseding where !self.owners.contains { ledger[$0]?.isOpen == true }:
+            (self.owners, self.phase) = ([], .marking)
+            self.queue = exchange(&self.unmarked, with: []).reversed()
+        case .reading, .superseding, .marking, .committing, .abandoning: break
+        }
+    }
+
+    /// Handles a ledger in which the deployment is not staging.
+    private mutating func end(finding row: Deployment?, at now: EventTime) {
+        if case .abandoning(let refusal) = self.phase { return self.result = .refused(refusal) }
+        if row == nil, self.phase == .opening, self.request.continues == nil {
+            // The write has lost a race, or the ledger is full.
+            guard !self.ledger.hasRoom else { return }
+            return self.pause(upTo: Self.patience * 3, at: now)
+        }
+        if row == nil, self.phase == .committing, let number = self.row?.number {
+            return self.result = .unknown(number)
+        }
+        let successor = row?.successor ?? 0
+        self.result = .refused(successor > 0 ? .superseded(by: successor) : .notStaging)
+    }
+
+    private mutating func pause(upTo limit: Duration, at now: EventTime) {
+        self.pausedAt = now.clocks
+        if Self.age(self.startedAt, now) > limit { self.refuse(.busy) }
+    }
+
+    mutating func ledgerFailed(_ response: NodeResponse, _ isWrite: Bool, at now: EventTime) {
+        if isWrite, response == .unknown, self.editedPhase == .committing, self.request.isLast {
+            self.isCommitInDoubt = true
+        }
+        // The controller abandons a row that this agent leaves behind.
+        if case .abandoning(let refusal) = self.phase { return self.result = .refused(refusal) }
+        let isFirst = self.phase == .opening && response == .noQuorum
+        guard isFirst || !response.isTimeout || Self.age(self.progressAt, now) > Self.patience
+        else { return }
+        self.result =
+            self.isCommitInDoubt ? .unknown(self.row?.number ?? 0) : .refused(.failed(response))
+    }
+
+    /// The first few names of the pools and jobs that change.
+    private var subject: String? {
+        var (names, seen) = ([Key](), Set<Key>())
+        for (job, effect) in zip(self.request.jobs, self.effects) where effect.change != .keep {
+            let name = job.key.template ?? job.key
+            if seen.insert(name).inserted { names.append(name) }
+        }
+        if names.isEmpty, let key = self.firstMarked.map({ self.request.jobs[$0].key }) {
+            names = [key.template ?? key]
+        }
+        guard !names.isEmpty else { return nil }
+        let rest =
+            !self.request.isLast
+            ? " and more" : names.count > 3 ? " and \(names.count - 3) more" : ""
+        return RunDetails.truncated(names.prefix(3).map(\.text).joined(separator: ", ") + rest)
+    }
+
+    // MARK: The jobs
+
+    /// Returns the requests that are due, each with the index of its job.
+    mutating func nextRequests(_ cache: ClusterCache, at now: EventTime) -> [(Int, NodeRequest)] {
+        if self.startedAt == nil { (self.startedAt, self.progressAt) = (now.clocks, now.clocks) }
+        guard let row = self.row, self.result == nil,
+            self.phase == .reading || self.phase == .marking
+        else { return [] }
+        if self.queue.isEmpty, self.window.inFlight == 0 {
+            guard self.locks.isEmpty else {
+                self.refuse(.locked(self.locks))
+                return []
+            }
+            self.phase =
+                !self.owners.isEmpty ? .superseding : self.unmarked.isEmpty ? .committing : .marking
+            if self.phase == .marking { self.queue = exchange(&self.unmarked, with: []).reversed() }
+        }
+        var requests: [(Int, NodeRequest)] = []
+        while let index = self.queue.last, self.window.reserve() {
+            self.queue.removeLast()
+            let job = self.request.jobs[index]
+            // A job that seems to be new is marked at once, which fails if it has a mark.
+            let isNew =
+                job.target.action == .define && cache.keys[job.key] == nil && cache.isComplete
+            guard let owner = self.fences[index] ?? (isNew && job.expectedFence ?? 0 == 0 ? 0 : nil)
+            else {
+                requests.append((index, .read(job.key)))
+                continue
+            }
+            var staging = DeploymentStep.Staging()
+            (staging.batch, staging.isInstance) = (row.batchCount, job.key.template != nil)
+            (staging.owner, staging.isOwnerDelivered) = (owner, self.ledger.isDelivered(owner))
+            staging.expectedRevision = job.expectedRevision
+            let step = DeploymentStep(row.number, .stage(job.target, staging))
+            requests.append((index, .change(job.key, .deploy(step))))
+        }
+        return requests
+    }
+
+    mutating func receive(_ response: NodeResponse, forJob index: Int, at now: EventTime) {
+        self.window.release(after: response)
+        guard let row = self.row, self.phase == .reading || self.phase == .marking else { return }
+        switch response {
+        case .chosen(let record), .refused(.conflict, let record), .refused(.locked, let record):
+            self.progressAt = now.clocks
+            self.examine(record ?? KeyRecord(), ofJob: index, row)
+        case _ where response.isTimeout && Self.age(self.progressAt, now) <= Self.patience:
+            self.queue.append(index)
+        default: self.refuse(.failed(response))
+        }
+    }
+
+    /// Decides what a job needs, given a record that a quorum has returned.
+    private mutating func examine(_ record: KeyRecord, ofJob index: Int, _ row: Deployment) {
+        let job = self.request.jobs[index]
+        let change = record.fence == row.number ? record.mark?.attempt.change : nil
+        self.effects[index] = .init(
+            change: change ?? job.target.change(of: record.job), revision: record.revisionNumber,
+            previousSet: job.target.previousSet(of: record.job))
+        if record.fence == row.number {
+            guard record.mark?.batch == row.batchCount else {
+                return self.refuse(.duplicate(job.key))
+            }
+            self.markCount += 1
+            return self.firstMarked = min(self.firstMarked ?? index, index)
+        }
+        guard record.fence < row.number else { return self.refuse(.superseded(by: record.fence)) }
+        if let lock = record.lock {
+            if job.target.action == .define { self.locks[job.key] = lock }
+            return
+        }
+        let isGone = job.target.action == .delete && record.job == nil
+        guard job.expectedRevision ?? record.revisionNumber == record.revisionNumber || isGone,
+            job.expectedFence ?? record.fence == record.fence
+        else { return self.refuse(.conflict(job.key, record)) }
+        let isOwned = self.ledger[record.fence]?.isOpen == true
+        if row.options.kind == .restart {
+            // mutant c33RestartSupersedesNothing: false
+            if isOwned { return self.refuse(.inProgress(job.key, record.fence)) }
+            guard record.job != nil else { return self.refuse(.unknownKey(job.key)) }
+        }
+        if !isOwned, self.maySkip(job, record, row) { return }
+        // mutant c33OwnerEndsFirst: false
+        if isOwned { self.owners.insert(record.fence) }
+        self.fences[index] = record.fence
+        self.unmarked.append(index)
+    }
+
+    /// Returns whether a job already has its target, and no earlier deployment can still change that.
+    private func maySkip(_ job: DeploymentRequest.Job, _ record: KeyRecord, _ row: Deployment)
+        -> Bool
+    {
+        // mutant c33NoSkipBehindStaging: false
+        let followsStaging = row.followsStaging
+        guard row.options.kind == .apply, !followsStaging, !record.hasLooseMark,
+            job.target.change(of: record.job) == .keep, !job.target.movesSet(of: record.job)
+        else { return false }
+        guard let revision = record.job?.revision else { return true }
+        var record = record
+        record.closeMark(isDelivered: self.ledger.isDelivered(record.fence))
+        // mutant c33OnlyConfirmedIsSkipped: return true
+        return revision.lineage.isConfirmed && record.job?.revision == revision
+            && record.mark?.attempt.phase == .succeeded && record.mark?.isRevert == false
+            && record.standingFailure == nil
+    }
+}

@@ -1,0 +1,242 @@
+package import HoldfastCore
+
+/// The part of the latest deployment that concerns one job, stored in that job's record (C33).
+///
+/// A mark stays after its deployment has ended, because its number fences all earlier deployments.
+///
+///     staged ──▶ waiting ──turn──▶ started ──▶ succeeded ──▶ failed
+///        └──────────┴──▶ blocked      └────────────────────────▲
+package struct DeploymentMark: Hashable, Sendable {
+    /// The effect of a target on its job.
+    package enum Change: UInt8, Hashable, Sendable, CaseIterable {
+        case keep = 0
+        case create = 1
+        case replace = 2
+        case restart = 3
+        case delete = 4
+    }
+
+    package enum Phase: UInt8, Hashable, Sendable, CaseIterable {
+        case staged = 0
+        /// The ready run continues until it has the turn of its pool (C32).
+        case waiting = 1
+        /// The change will not be made.
+        case blocked = 2
+        /// The change was made, and the job is being watched.
+        case started = 3
+        case succeeded = 4
+        case failed = 5
+
+        /// Whether the change has yet to be made, and still can be.
+        package var isPending: Bool { self == .staged || self == .waiting }
+        package var isApplied: Bool { self == .started || self == .succeeded || self == .failed }
+    }
+
+    /// The progress of one change: the requested one, or its revert.
+    package struct Attempt: Hashable, Sendable {
+        package var change: Change
+        package var phase = Phase.staged
+        /// The runs with a higher fencing token decide the outcome.
+        package var baseline: Token = 0
+        /// The latest of those runs that has failed, after which another host may have succeeded.
+        @Indirect package var failedRun: RunOutcome?
+        /// Whether the job has failed after it had succeeded, which counts while the deployment is open.
+        package var hasRelapsed = false
+        /// The number of runs that their host or an operator has ended.
+        package var interruptions: UInt8 = 0
+        /// A reason or remark that completes a sentence about the job.
+        package var note: String?
+
+        package init(_ change: Change) { self.change = change }
+    }
+
+    /// The number of the deployment.
+    package var number: UInt64
+    /// The index of the request that has staged the job, among those of the deployment.
+    package var batch: UInt32 = 0
+    /// Whether the job belongs to a pool.
+    package var isInstance = false
+    /// Whether another job depends on this one, which makes a one-time job a migration (C35).
+    package var hasDependent = false
+    package var isRestoration = false
+    /// Whether the deployment can no longer change the job.
+    package var isClosed = false
+    /// The highest revision number that the job has had, which outlasts its deletion.
+    package var lastRevision: UInt64 = 0
+    /// The fencing token of the last run that a deployment has seen working, or 0 (C32).
+    package var provenToken: Token = 0
+    package var attempt: Attempt
+    /// The requested change, once `attempt` has become its revert.
+    @Indirect package var reverted: Attempt?
+    /// The change that has yet to be made.
+    @Indirect package var target: DeploymentTarget?
+
+    package init(_ number: UInt64, _ change: Change) {
+        (self.number, self.attempt) = (number, Attempt(change))
+    }
+
+    package var isRevert: Bool { self.reverted != nil }
+    package var isPending: Bool { !self.isClosed && self.attempt.phase.isPending }
+    package var isInProgress: Bool {
+        self.isPending || !self.isClosed && self.attempt.phase == .started
+    }
+}
+
+extension KeyRecord {
+    /// The number of the latest deployment that has marked the job, or 0.
+    package var fence: UInt64 { self.mark?.number ?? 0 }
+
+    /// Whether the job does not exist yet, and a deployment is about to create it.
+    package var awaitsCreation: Bool {
+        self.job == nil && self.mark?.isPending == true && self.mark?.attempt.change == .create
+    }
+
+    /// Whether the mark must be closed even if its deployment succeeds.
+    ///
+    /// Any other mark can do no harm, and staying open saves a write for each job.
+    package var hasLooseMark: Bool {
+        guard let mark = self.mark, !mark.isClosed else { return false }
+        return self.job == nil || mark.attempt.phase != .succeeded
+    }
+
+    /// Returns whether the job is a migration whose run nothing but its user may end (C35).
+    package func runsMigration(hasDependent: Bool = false) -> Bool {
+        guard let holder = self.holder, let job = self.job, holder.generation == job.generation
+        else { return false }
+        return self.shouldRun
+            && job.spec.isMigration(hasDependent: hasDependent || self.mark?.hasDependent == true)
+    }
+
+    /// The last run, if it has left the present definition of a job without a schedule failed.
+    package var standingFailure: RunOutcome? {
+        guard let last = self.lastOutcome, last.token > self.definitionToken, !self.isScheduled,
+            self.job?.isWanted == true
+        else { return nil }
+        let isDown =
+            self.idleReason == .none
+            ? last.status == .failed && self.restarts > 0 && !self.isServing
+            : last.status == .failed || last.status == .interrupted
+        return isDown ? last : nil
+    }
+
+    /// Ends the deployment's hold on the job.
+    ///
+    /// `isDelivered` is whether that deployment has made all of its changes, and they have worked.
+    package mutating func closeMark(isDelivered: Bool) {
+        guard let mark = self.mark, !mark.isClosed else { return }
+        // A rollback that stops halfway leaves some jobs on the release that it was taking back.
+        let isLeftBehind =
+            mark.isRestoration && mark.attempt.change != .keep && !mark.attempt.phase.isApplied
+        // mutant c37FailureUnconfirms: false
+        if !isDelivered, isLeftBehind || self.job?.revision?.lineage.release == mark.number {
+            self.job?.revision?.lineage.isConfirmed = false
+        }
+        self.mark?.isClosed = true
+        self.mark?.target = nil
+    }
+
+    /// Notes the end of a run in the mark, after its restart has been decided (C36).
+    ///
+    /// A controller's cache can skip records, so only the record itself sees every run.
+    mutating func updateMarkAfterRun(of holder: Holder, hasUntriedHost: Bool) {
+        guard var mark = self.mark, !mark.isClosed, !mark.attempt.hasRelapsed,
+            mark.attempt.phase == .started || mark.attempt.phase == .succeeded,
+            let run = self.lastOutcome, run.token > mark.attempt.baseline,
+            let job = self.job, job.spec.schedule == nil,
+            // A revert does not depend on the jobs that it leaves alone.
+            !mark.isRevert || mark.attempt.change != .keep
+        else { return }
+        let isStarted = mark.attempt.phase == .started
+        let isFatal: Bool
+        if run.status == .failed, !run.details.followsSignal {
+            // A failure to start may be the fault of the host. A slow one on a second host is not.
+            let isBeforeReady =
+                run.failedBeforeCommand || !holder.isReady && job.spec.needsRunner
+            let isOnSecondHost =
+                mark.attempt.failedRun.map { $0.session.host != run.session.host } == true
+            let isRetried =
+                self.shouldRun && hasUntriedHost && job.spec.restart.moveAfter != nil
+                && self.hostFailures.triedCount < JobFailuresByHost.requiredHostCount
+            isFatal = !isBeforeReady || !isRetried || isOnSecondHost && !run.failedBeforeCommand
+            guard isFatal || isStarted else { return }
+        } else if run.status == .failed || run.status == .interrupted {
+            // The next run is watched instead, but a revision that takes its hosts down must fail.
+            if isStarted { mark.attempt.interruptions = min(mark.attempt.interruptions, 8) + 1 }
+            isFatal = self.idleReason != .none || mark.attempt.interruptions >= 3
+            guard isFatal else { return self.mark = mark }
+        } else {
+            // A stopped instance has not shown that the rest of its pool may follow.
+            guard isStarted, mark.isInstance, run.cause == .stopped, !job.isWanted else { return }
+            isFatal = true
+        }
+        mark.attempt.failedRun = run
+        if isFatal, isStarted { mark.attempt.phase = .failed }
+        mark.attempt.hasRelapsed = isFatal && !isStarted
+        self.mark = mark
+    }
+}
+
+extension JobSpec {
+    /// Returns whether a run of this specification ends if `new` replaces it.
+    package func isInterrupted(by new: JobSpec) -> Bool {
+        // A scheduled job finishes its current run under the old definition.
+        !self.isRunEquivalent(to: new) && (self.schedule == nil || new.schedule == nil)
+    }
+
+    /// Returns whether this is a one-time job that must neither be interrupted nor repeated (C35).
+    package func isMigration(hasDependent: Bool) -> Bool {
+        self.isOneTime && (hasDependent || self.restart.condition == .never)
+    }
+}
+
+extension ByteWriter {
+    mutating func write(_ mark: DeploymentMark) {
+        self.writeVarint(mark.number)
+        self.writeVarint(UInt64(mark.batch))
+        self.write(mark.isInstance)
+        self.write(mark.hasDependent)
+        self.write(mark.isRestoration)
+        self.write(mark.isClosed)
+        self.writeVarint(mark.lastRevision)
+        self.writeVarint(mark.provenToken)
+        self.write(mark.attempt)
+        self.write(mark.reverted) { $0.write($1) }
+        self.write(mark.target) { $0.write($1) }
+    }
+
+    private mutating func write(_ attempt: DeploymentMark.Attempt) {
+        self.write(attempt.change.rawValue)
+        self.write(attempt.phase.rawValue)
+        self.writeVarint(attempt.baseline)
+        self.write(attempt.failedRun) { $0.write($1) }
+        self.write(attempt.hasRelapsed)
+        self.write(attempt.interruptions)
+        self.write(attempt.note) { $0.write($1) }
+    }
+}
+
+extension ByteReader {
+    mutating func deploymentMark(
+        _ decodeSpec: ([UInt8]) throws(WireFormatError) -> EncodedJobSpec
+    ) throws(WireFormatError) -> DeploymentMark {
+        var mark = DeploymentMark(try self.smallCounter(), .keep)
+        guard let batch = UInt32(exactly: try self.varint()) else { throw .tooLarge }
+        mark.batch = batch
+        (mark.isInstance, mark.hasDependent) = (try self.bool(), try self.bool())
+        (mark.isRestoration, mark.isClosed) = (try self.bool(), try self.bool())
+        (mark.lastRevision, mark.provenToken) = (try self.smallCounter(), try self.smallCounter())
+        mark.attempt = try self.attempt()
+        if try self.bool() { mark.reverted = try self.attempt() }
+        if try self.bool() { mark.target = try self.deploymentTarget(decodeSpec) }
+        return mark
+    }
+
+    private mutating func attempt() throws(WireFormatError) -> DeploymentMark.Attempt {
+        var attempt = DeploymentMark.Attempt(try self.tag())
+        (attempt.phase, attempt.baseline) = (try self.tag(), try self.smallCounter())
+        if try self.bool() { attempt.failedRun = try self.runOutcome() }
+        (attempt.hasRelapsed, attempt.interruptions) = (try self.bool(), try self.byte())
+        attempt.note = try self.runMessage()
+        return attempt
+    }
+}

@@ -1,0 +1,342 @@
+package import HoldfastCore
+
+/// A change of a job's record by a deployment (C33, C34).
+///
+/// Each step names the mark that it advances, so a late or repeated one changes nothing.
+package struct DeploymentStep: Hashable, Sendable {
+    package enum Action: Hashable, Sendable {
+        /// Replaces the mark of an earlier deployment, which has ended.
+        case stage(DeploymentTarget, Staging)
+        /// Replaces the requested change with one that takes it back.
+        case revert(DeploymentTarget)
+        /// Makes the staged change, or lets it wait if it needs the turn of its pool.
+        case promote(Promotion)
+        /// Makes the change that waits, provided that the job still has the run with this token.
+        case takeTurn(Token)
+        /// Decides the outcome, provided that the job is still as the controller has seen it.
+        case judge(Observation, DeploymentMark.Phase, note: String?)
+        case close(isDelivered: Bool, isCommitted: Bool)
+    }
+
+    package struct Staging: Hashable, Sendable {
+        package var batch: UInt32 = 0
+        package var isInstance = false
+        /// The `KeyRecord.fence` that the stager has read.
+        package var owner: UInt64 = 0
+        package var isOwnerDelivered = true
+        /// The revision that the job must have, if the client has named one (C25).
+        package var expectedRevision: UInt64?
+
+        package init() {}
+    }
+
+    /// What the controller knows about the rest of the cluster.
+    package struct Promotion: Hashable, Sendable {
+        package var hasDependent = false
+        /// Whether an available host can run the new definition.
+        package var hasHost = true
+        /// Whether the job is an instance that had no host before, and therefore cannot be tested.
+        package var isStranded = false
+        /// The highest number among the job's saved revisions.
+        package var revisionFloor: UInt64 = 0
+
+        package init() {}
+    }
+
+    /// The state of a job on which a verdict is based.
+    package struct Observation: Hashable, Sendable {
+        var phase: DeploymentMark.Phase
+        var token: Token
+        var hasHolder: Bool
+        var isServing: Bool
+    }
+
+    package var number: UInt64
+    /// Whether the step belongs to the revert of the deployment.
+    package var isRevert: Bool
+    package var action: Action
+
+    package init(_ number: UInt64, isRevert: Bool = false, _ action: Action) {
+        (self.number, self.isRevert, self.action) = (number, isRevert, action)
+    }
+
+    /// Returns the step that decides the outcome of the change that `record` shows.
+    package static func judge(_ record: KeyRecord, _ phase: DeploymentMark.Phase, _ note: String?)
+        -> Self
+    {
+        Self(
+            record.fence, isRevert: record.mark?.isRevert == true,
+            .judge(record.observation, phase, note: note.map(RunDetails.truncated)))
+    }
+
+    func isApplied(in record: KeyRecord) -> Bool {
+        guard case .stage(_, let staging) = self.action else { return false }
+        return record.fence == self.number && record.mark?.batch == staging.batch
+    }
+
+    func apply(
+        to record: KeyRecord, at now: WallTime, counter: UInt64, isClosed: (SessionID) -> Bool
+    ) -> KeyRecordChange.Result {
+        var next = record
+        if case .stage(let target, let staging) = self.action {
+            guard next.removeAbandonedLock(isClosed) else { return .keep(.locked) }
+            return next.stage(target, for: self.number, staging) ? .write(next) : .keep(.conflict)
+        }
+        // mutant c34StepNamesDeployment: true
+        let isOwn = record.fence == self.number
+        guard var mark = record.mark, isOwn, !mark.isClosed else { return .keep(.already) }
+        // mutant c34StepNamesPhase: true
+        let isCurrent = mark.isRevert == self.isRevert
+        switch self.action {
+        case .close(let isDelivered, let isCommitted):
+            next.closeMark(isDelivered: isDelivered)
+            // Nobody has asked for this change, so `undo` must not take it for the latest one.
+            if !isCommitted { next.mark?.attempt.change = .keep }
+        case .revert(let target) where !mark.isRevert:
+            next.closeMark(isDelivered: false)
+            mark.reverted = mark.attempt
+            next.assign(target, to: mark)
+        case .promote(let promotion) where isCurrent && mark.isPending:
+            return record.promoting(promotion, hasTurn: false, at: now, counter, isClosed)
+        case .takeTurn(record.token) where isCurrent && mark.attempt.phase == .waiting:
+            var promotion = Promotion()
+            promotion.hasDependent = mark.hasDependent
+            return record.promoting(promotion, hasTurn: true, at: now, counter, isClosed)
+        case .judge(record.observation, let phase, let note)
+        where isCurrent && phase != mark.attempt.phase:
+            (mark.attempt.phase, mark.attempt.note, mark.target) = (phase, note, nil)
+            if phase == .succeeded, record.isServing { mark.provenToken = record.token }
+            next.mark = mark
+        case .stage, .revert, .promote, .takeTurn, .judge: return .keep(.already)
+        }
+        return .write(next)
+    }
+}
+
+extension KeyRecord {
+    fileprivate var observation: DeploymentStep.Observation {
+        .init(
+            phase: self.mark?.attempt.phase ?? .staged, token: self.token,
+            hasHolder: self.holder != nil, isServing: self.isServing)
+    }
+
+    /// Whether the staged change ends the present run, if there is one.
+    package var isInterruptedByMark: Bool {
+        guard let mark = self.mark, let old = self.job?.spec else { return false }
+        return mark.target?.spec.map(old.isInterrupted) ?? (mark.attempt.change != .keep)
+    }
+
+    fileprivate mutating func stage(
+        _ target: DeploymentTarget, for number: UInt64, _ staging: DeploymentStep.Staging
+    ) -> Bool {
+        // mutant c33OwnerIsNamed: true
+        guard self.fence == staging.owner, self.fence < number else { return false }
+        // mutant c25RevisionIsCompared: true
+        let isExpected = staging.expectedRevision ?? self.revisionNumber == self.revisionNumber
+        guard isExpected || target.action == .delete && self.job == nil else { return false }
+        self.closeMark(isDelivered: staging.isOwnerDelivered)
+        var mark = DeploymentMark(number, .keep)
+        (mark.batch, mark.isInstance) = (staging.batch, staging.isInstance)
+        mark.hasDependent = self.mark?.hasDependent == true
+        mark.provenToken = self.mark?.provenToken ?? 0
+        mark.lastRevision = max(self.revisionNumber, self.mark?.lastRevision ?? 0)
+        self.assign(target, to: mark)
+        return true
+    }
+
+    fileprivate mutating func assign(_ target: DeploymentTarget, to mark: DeploymentMark) {
+        var mark = mark
+        mark.attempt = DeploymentMark.Attempt(target.change(of: self.job))
+        mark.isRestoration = target.isRestoration || mark.isRevert
+        // An operator who repeats an administrator's definition leaves the job its role.
+        let isDefined = target.action == .define && mark.attempt.change == .keep
+        mark.target = isDefined ? target.withoutDefinition : target
+        self.mark = mark
+    }
+
+    fileprivate func promoting(
+        _ promotion: DeploymentStep.Promotion, hasTurn: Bool, at now: WallTime, _ counter: UInt64,
+        _ isClosed: (SessionID) -> Bool
+    ) -> KeyRecordChange.Result {
+        guard var mark = self.mark, let target = mark.target else { return .keep(.already) }
+        var next = self
+        if self.isInterruptedByMark {
+            // mutant c35MigrationIsNotReplaced: false
+            if self.runsMigration(hasDependent: promotion.hasDependent) { return .keep(.running) }
+            // mutant c32DeploymentNeedsTurn: false
+            let needsTurn = mark.isInstance && mark.attempt.change != .delete && self.isServing
+            if needsTurn, !hasTurn {
+                guard mark.attempt.phase == .staged else { return .keep(.already) }
+                (mark.attempt.phase, mark.hasDependent) = (.waiting, promotion.hasDependent)
+                next.mark = mark
+                return .write(next)
+            }
+        }
+        next.mark = nil
+        // The mark makes this step recognizable, so it needs no nonce of its own (P9).
+        let nonce = Nonce(high: 0, low: 0)
+        var change: KeyRecordChange?
+        switch (mark.attempt.change, target.spec) {
+        case (.delete, _): change = .remove(request: nonce)
+        case (.restart, _): change = .restart(request: nonce, at: now)
+        case (_, let spec?) where spec.schedule == nil: change = .declare(spec, request: nonce)
+        case (_, let spec?): change = .schedule(.declare(spec, request: nonce, at: now))
+        case (_, nil): break
+        }
+        switch change?.apply(to: next, counter: counter, isClosed: isClosed) {
+        case .write(let changed)?: next = changed
+        case .keep(.already)?, .keep(.unknownKey)?, nil: break
+        case .keep?, .needsCounter?:
+            (mark.attempt.phase, mark.attempt.note, mark.target) = (
+                .blocked, "it needs its client to run", nil
+            )
+            next.mark = mark
+            return .write(next)
+        }
+        next.lastRequest = self.lastRequest
+        mark.lastRevision = max(mark.lastRevision, promotion.revisionFloor)
+        if target.action == .define || target.action == .keep {
+            next.recordRevision(of: target, &mark, replacing: self.job?.revision, at: now)
+        }
+        // mutant c35OnlyRestorationSkips: true
+        let maySkip = target.isRestoration
+        if maySkip, let spec = target.spec, spec.isMigration(hasDependent: promotion.hasDependent),
+            self.job?.spec.isRunEquivalent(to: spec) != true
+        {
+            // mutant c35RestoredMigrationIsSkipped: JobIdleReason.none
+            next.idleReason = .finished
+            next.lastOutcome = nil
+            if target.isComplete { next.restoreSuccess(at: self.totals?.lastSuccessAt ?? now) }
+            mark.attempt.note =
+                target.isComplete
+                ? "has succeeded before, and is not run again"
+                : "is not run again, although it has not succeeded"
+        }
+        (mark.target, mark.hasDependent) = (nil, promotion.hasDependent)
+        next.beginWatch(mark, promotion)
+        return .write(next)
+    }
+
+    /// Gives a new definition or set its revision, or adopts a revision that is not confirmed (C37).
+    private mutating func recordRevision(
+        of target: DeploymentTarget, _ mark: inout DeploymentMark, replacing old: JobRevisionInfo?,
+        at now: WallTime
+    ) {
+        let isNew = target.spec != nil
+        guard var revision = old ?? (isNew ? .init(number: 0, set: nil, appliedAt: now) : nil)
+        else { return }
+        if isNew || old.map({ !$0.set.hasSameBytes(as: target.set ?? $0.set) }) == true {
+            mark.lastRevision = min(max(revision.number, mark.lastRevision) + 1, Limits.counter)
+            (revision.number, revision.set) = (mark.lastRevision, target.set ?? revision.set)
+        }
+        if isNew { revision.appliedAt = now }
+        if let lineage = target.lineage {
+            revision.lineage = lineage
+        } else if isNew || !revision.lineage.isConfirmed && !mark.isRevert {
+            (revision.lineage.release, revision.lineage.isConfirmed) = (mark.number, true)
+            revision.lineage.fallback = old?.lastConfirmed ?? 0
+            revision.lineage.replaced = isNew ? old?.number ?? 0 : revision.number
+        } else if revision.lineage.replaced == old?.number {
+            revision.lineage.replaced = revision.number
+        }
+        self.job?.revision = revision
+    }
+
+    /// Stores the mark of a change that has just been made, with its outcome if that is already known.
+    private mutating func beginWatch(_ mark: DeploymentMark, _ promotion: DeploymentStep.Promotion)
+    {
+        var mark = mark
+        let keepsRun = self.holder != nil && self.holder?.generation == self.job?.generation
+        mark.attempt.baseline = keepsRun ? max(self.token, 1) - 1 : self.token
+        mark.attempt.phase = .succeeded
+        if promotion.isStranded {
+            mark.attempt.note = "had no host before, and is not awaited"
+        } else if mark.isRevert, mark.attempt.change == .keep {
+            // The revert has not changed the job, and its state must not hold back the others.
+        } else if let run = self.standingFailure {
+            (mark.attempt.phase, mark.attempt.failedRun) = (.failed, run)
+            mark.attempt.note = "is still not running"
+        } else if self.shouldRun && !self.isScheduled
+            || self.job?.isWanted == true && self.idleReason != .finished
+                && (!promotion.hasHost || self.idleReason == .held)
+        {
+            mark.attempt.phase = .started
+        }
+        self.mark = mark
+    }
+}
+
+extension ByteWriter {
+    mutating func write(_ step: DeploymentStep) {
+        self.writeVarint(step.number)
+        self.write(step.isRevert)
+        switch step.action {
+        case .stage(let target, let staging):
+            self.write(UInt8(1))
+            self.write(target)
+            self.write(staging.batch)
+            self.write(staging.isInstance)
+            self.writeVarint(staging.owner)
+            self.write(staging.isOwnerDelivered)
+            self.write(staging.expectedRevision) { $0.writeVarint($1) }
+        case .revert(let target):
+            self.write(UInt8(2))
+            self.write(target)
+        case .promote(let promotion):
+            self.write(UInt8(3))
+            self.write(promotion.hasDependent)
+            self.write(promotion.hasHost)
+            self.write(promotion.isStranded)
+            self.writeVarint(promotion.revisionFloor)
+        case .takeTurn(let token):
+            self.write(UInt8(4))
+            self.write(token)
+        case .judge(let observation, let phase, let note):
+            self.write(UInt8(5))
+            self.write(observation.phase.rawValue)
+            self.write(observation.token)
+            self.write(observation.hasHolder)
+            self.write(observation.isServing)
+            self.write(phase.rawValue)
+            self.write(note) { $0.write($1) }
+        case .close(let isDelivered, let isCommitted):
+            self.write(UInt8(6))
+            self.write(isDelivered)
+            self.write(isCommitted)
+        }
+    }
+}
+
+extension ByteReader {
+    mutating func deploymentStep() throws(WireFormatError) -> DeploymentStep {
+        DeploymentStep(try self.smallCounter(), isRevert: try self.bool(), try self.stepAction())
+    }
+
+    private mutating func stepAction() throws(WireFormatError) -> DeploymentStep.Action {
+        switch try self.byte() {
+        case 1:
+            let target = try self.deploymentTarget(EncodedJobSpec.init(bytes:))
+            var staging = DeploymentStep.Staging()
+            (staging.batch, staging.isInstance) = (try self.integer(), try self.bool())
+            (staging.owner, staging.isOwnerDelivered) = (try self.smallCounter(), try self.bool())
+            staging.expectedRevision = try self.bool() ? try self.varint() : nil
+            return .stage(target, staging)
+        case 2: return .revert(try self.deploymentTarget(EncodedJobSpec.init(bytes:)))
+        case 3:
+            var promotion = DeploymentStep.Promotion()
+            (promotion.hasDependent, promotion.hasHost) = (try self.bool(), try self.bool())
+            (promotion.isStranded, promotion.revisionFloor) = (
+                try self.bool(), try self.smallCounter()
+            )
+            return .promote(promotion)
+        case 4: return .takeTurn(try self.counter())
+        case 5:
+            let observation = DeploymentStep.Observation(
+                phase: try self.tag(), token: try self.counter(), hasHolder: try self.bool(),
+                isServing: try self.bool())
+            return .judge(observation, try self.tag(), note: try self.runMessage())
+        case 6: return .close(isDelivered: try self.bool(), isCommitted: try self.bool())
+        default: throw .unknown
+        }
+    }
+}

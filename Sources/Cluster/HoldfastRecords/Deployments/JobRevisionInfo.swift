@@ -1,0 +1,103 @@
+package import HoldfastCore
+
+/// The revision of a job that was applied, and the set to which the job belongs (C25).
+package struct JobRevisionInfo: Hashable, Sendable {
+    /// The size limit of the name of a set, in bytes.
+    package static let setBytes = 1024
+
+    /// The revision number, which increases with each change of the specification or the set.
+    package var number: UInt64
+    /// The file or the named set that declared the job.
+    @ByteEqual package var set: String?
+    /// The cluster time at which the specification was applied.
+    package var appliedAt: WallTime
+    package var lineage: RevisionLineage
+
+    package init(
+        number: UInt64, set: String?, appliedAt: WallTime,
+        lineage: RevisionLineage = RevisionLineage()
+    ) {
+        self.number = number
+        self.set = set
+        self.appliedAt = appliedAt
+        self.lineage = lineage
+    }
+
+    /// The revision that a rollback of this one's successor restores, or 0 if none was ever confirmed.
+    package var lastConfirmed: UInt64 {
+        // mutant c37FallbackIsConfirmed: self.number
+        self.lineage.isConfirmed ? self.number : self.lineage.fallback
+    }
+
+    /// Returns the reason why `set` is not a valid name of a set, or `nil` if it is valid.
+    package static func validationError(forSet set: String) -> String? {
+        let isValid =
+            (1...Self.setBytes).contains(set.utf8.count)
+            && set.utf8.allSatisfy { $0 >= 0x20 && $0 != 0x7F }
+        return isValid
+            ? nil : "a set name must have 1 to \(Self.setBytes) bytes and no control characters"
+    }
+}
+
+/// Which deployment has delivered a revision, and what a rollback replaces it with (C37).
+///
+/// A restored revision regains its lineage, so that the next rollback goes further back.
+package struct RevisionLineage: Hashable, Sendable {
+    /// The number of the deployment.
+    package var release: UInt64 = 0
+    /// `false` once that deployment is known to have ended without delivering all of its changes.
+    package var isConfirmed = true
+    /// The last confirmed revision before this one, or 0.
+    package var fallback: UInt64 = 0
+    /// The revision that the job had before that deployment, or 0 if it did not exist.
+    package var replaced: UInt64 = 0
+
+    package init() {}
+}
+
+extension KeyRecord {
+    /// The number of the job's revision, or 0 if the key has no job that was applied.
+    package var revisionNumber: UInt64 { self.job?.revision?.number ?? 0 }
+}
+
+extension ByteWriter {
+    mutating func write(_ revision: JobRevisionInfo) {
+        self.write(revision.number)
+        self.write(revision.set) { $0.write($1) }
+        self.write(revision.appliedAt)
+        self.write(revision.lineage)
+    }
+
+    mutating func write(_ lineage: RevisionLineage) {
+        self.writeVarint(lineage.release)
+        self.write(lineage.isConfirmed)
+        self.writeVarint(lineage.fallback)
+        self.writeVarint(lineage.replaced)
+    }
+}
+
+extension ByteReader {
+    mutating func jobRevisionInfo() throws(WireFormatError) -> JobRevisionInfo {
+        JobRevisionInfo(
+            number: try self.counter(), set: try self.jobSet(), appliedAt: try self.wallTime(),
+            lineage: try self.revisionLineage())
+    }
+
+    mutating func revisionLineage() throws(WireFormatError) -> RevisionLineage {
+        var lineage = RevisionLineage()
+        (lineage.release, lineage.isConfirmed) = (try self.smallCounter(), try self.bool())
+        (lineage.fallback, lineage.replaced) = (try self.smallCounter(), try self.smallCounter())
+        return lineage
+    }
+
+    mutating func jobSet() throws(WireFormatError) -> String? {
+        try self.bool() ? try self.text(limit: JobRevisionInfo.setBytes) : nil
+    }
+
+    /// Reads a counter that was written as a varint.
+    mutating func smallCounter() throws(WireFormatError) -> UInt64 {
+        let value = try self.varint()
+        guard value <= Limits.counter else { throw .tooLarge }
+        return value
+    }
+}
