@@ -7,7 +7,7 @@ internal import HoldfastJSON
 /// Omitted settings have the same defaults as in a jobs file.
 ///
 /// It has the most common fields. For all others, create a `JobDocument` from JSON, and pass it to
-/// ``HoldfastClient/apply(_:)``.
+/// ``HoldfastClient/apply(_:prune:options:)``.
 public struct Job: Hashable, Sendable {
     /// The policy for restarting a job after it exits.
     public enum Restart: String, Hashable, Sendable {
@@ -95,7 +95,7 @@ public struct Job: Hashable, Sendable {
         self.stopGrace = stopGrace
     }
 
-    /// The definition in the form of a jobs file, for ``HoldfastClient/apply(_:)``.
+    /// The definition in the form of a jobs file, for ``HoldfastClient/apply(_:prune:options:)``.
     public var document: JobDocument { JobDocument(fields: self.fields) }
 
     private var fields: JSON {
