@@ -5,7 +5,16 @@ import HoldfastRecords
 import HoldfastServer
 
 extension DeploymentDocument {
-    init(_ row: Deployment) {
+    init(_ row: Deployment, _ cache: ClusterCache) {
+        var row = row
+        // No controller runs, so none can say that itself.
+        if row.isOpen, row.isCommitted, cache.isComplete,
+            cache.configuration?.voters.contains(where: {
+                cache.sessions[$0.host]?.record.isOpen == true
+            }) == false
+        {
+            row.waitsFor = "a voter whose guard is running"
+        }
         let state: State =
             switch row.state {
             case .staging: .staging

@@ -22,8 +22,8 @@ extension DeploymentService {
             request.decode { body in
                 let keys = try Self.keys(body.keys)
                 let options = try Self.options(body.options, .undo, as: request.role)
-                guard body.revision == nil || keys.count == 1 else {
-                    throw APIFailure.invalidBody("revision", "it requires exactly one key")
+                guard body.revision == nil || Set(keys.map { $0.template ?? $0 }).count == 1 else {
+                    throw APIFailure.invalidBody("revision", "it requires one job or one pool")
                 }
                 self.planUndo(of: keys, to: body.revision, as: request.role) { plan in
                     guard case .success(let (jobs, restored)) = plan else {
@@ -59,7 +59,7 @@ extension DeploymentService {
             request.cancelOnDisconnect(
                 self.wait(for: request[.deployment], within: request[.wait], until: { !$0.isOpen })
                 {
-                    request.reply($0.map(DeploymentDocument.init))
+                    request.reply($0.map { DeploymentDocument($0, self.node.cache) })
                 })
         }
         router.handle(.listDeploymentJobs) { request in

@@ -55,7 +55,9 @@ final class DeploymentService {
         let verb = request.options.kind.verb
         let summary =
             "cannot \(request.options.kind == .undo ? "roll back" : verb) "
-            + (request.jobs.count == 1 ? "the job" : "any of the \(request.jobs.count) jobs")
+            + (request.jobs.count == 1
+                ? "the job"
+                : request.continues != nil ? "the jobs" : "any of the \(request.jobs.count) jobs")
         switch result {
         case .refused(let refusal): completion(.failure(self.failure(summary, refusal)))
         case .unknown(let number):
@@ -74,7 +76,9 @@ final class DeploymentService {
             }
             func reply(_ row: Deployment) {
                 completion(
-                    .success(ApplyResult(deployment: DeploymentDocument(row), results: rows)))
+                    .success(
+                        ApplyResult(
+                            deployment: DeploymentDocument(row, self.node.cache), results: rows)))
             }
             guard row.isCommitted, !row.isLaunched else { return reply(row) }
             let timeout = Self.launchTimeout + .milliseconds(2) * Int(row.markCount)
@@ -170,14 +174,19 @@ final class DeploymentService {
                 }
                 completion(
                     Result { () throws(APIFailure) in
-                        for key in keys { try self.requireRevisions(of: key) }
                         if let revision {
-                            return try self.restoration(of: keys[0], revision, as: role)
+                            for key in keys { try self.requireRevisions(of: key) }
+                            return try self.restoration(of: keys, revision, as: role)
                         }
                         var (jobs, restored) = ([DeploymentRequest.Job](), [Key: UInt64]())
                         for (group, all) in zip(groups, members) {
+                            let last =
+                                group.value == [group.key] && all.count > 1
+                                ? RollbackPlan.lastInstances(among: all, self.node.cache) : []
+                            let named = last.isEmpty ? group.value : last
+                            for key in named { try self.requireRevisions(of: key) }
                             let plan = RollbackPlan(
-                                undoing: Set(group.value), among: all, as: role, self.node.cache)
+                                undoing: Set(named), among: all, as: role, self.node.cache)
                             try Self.requireTargets(
                                 plan, of: group.value.count == 1 ? group.value[0] : group.key,
                                 group.value[0])
@@ -253,22 +262,39 @@ final class DeploymentService {
             exit: .unknownKey)
     }
 
-    private func restoration(of key: Key, _ number: UInt64, as role: JobRole) throws(APIFailure)
+    /// Restores revision `number` of the first job, and the revisions of the same release in the others.
+    private func restoration(of keys: [Key], _ number: UInt64, as role: JobRole) throws(APIFailure)
         -> ([DeploymentRequest.Job], [Key: UInt64])
     {
         let cache = self.node.cache
-        let record = cache.keys[key]?.record ?? KeyRecord()
-        let history = RevisionHistory(in: cache.entries[RevisionHistory.entry(of: key)]?.record)
-        let revision =
-            number == record.revisionNumber
-            ? JobRevision(of: record, tasks: nil, at: cache.health.clusterTime) : history[number]
-        guard var target = revision?.restoration(as: role) else {
-            throw .unknownRevision(number, of: key, isKnown: revision != nil)
+        var (jobs, restored) = ([DeploymentRequest.Job](), [Key: UInt64]())
+        var release: UInt64?
+        for key in keys {
+            let record = cache.keys[key]?.record ?? KeyRecord()
+            let history = RevisionHistory(in: cache.entries[RevisionHistory.entry(of: key)]?.record)
+            let current = JobRevision(of: record, tasks: nil, at: cache.health.clusterTime)
+            let revision = ([current].compactMap(\.self) + history.revisions).first {
+                release == nil ? $0.number == number : $0.info.lineage.release == release
+            }
+            guard release == nil || revision != nil else {
+                throw APIFailure(
+                    status: 404, summary: "cannot roll back '\(key)'",
+                    why:
+                        "it has no revision that was deployed with revision \(number) of '\(keys[0])'",
+                    next: "apply the earlier jobs file; no job was changed", exit: .unknownKey)
+            }
+            guard let revision, var target = revision.restoration(as: role) else {
+                throw .unknownRevision(
+                    revision?.number ?? number, of: key, isKnown: revision != nil)
+            }
+            release = revision.info.lineage.release
+            // A revision that the user has chosen is a release of its own.
+            target.lineage = nil
+            target.set = record.job == nil ? history.revisions.first?.info.set : nil
+            jobs.append(.init(key, target, ifRevision: record.revisionNumber))
+            restored[key] = revision.number
         }
-        // A revision that the user has chosen is a release of its own.
-        target.lineage = nil
-        target.set = record.job == nil ? history.revisions.first?.info.set : nil
-        return ([.init(key, target, ifRevision: record.revisionNumber)], [key: number])
+        return (jobs, restored)
     }
 
     /// Calls `completion` with the reason why one of these running jobs could not start again, if any.

@@ -98,6 +98,12 @@ struct APIServiceContext {
     /// Only the 100 nearest keys in sort order are considered.
     func unknownKey(_ key: Key) -> APIFailure {
         if let failure = self.unreadableError("cannot read '\(key)'", .key(key)) { return failure }
+        if let record = self.node.cache.keys[key]?.record, record.awaitsCreation {
+            return APIFailure(
+                status: 404, summary: "'\(key)' does not exist yet",
+                why: "deployment \(record.fence) will create it",
+                next: "run 'holdfast status' to see what it waits for", exit: .unknownKey)
+        }
         let all = self.node.sortedKeys()
         let index = all.dropSortedPrefix { $0 < key }.startIndex
         let neighbors = (all[..<index].suffix(50) + all[index...].prefix(50)).filter {

@@ -206,7 +206,7 @@ final class ClusterService {
         if cache.health.isCacheComplete {
             let pools = builder.mixedPools.sorted()
             document.deployments = cache.deployments.rows.filter(\.isOpen).map(
-                DeploymentDocument.init)
+                { DeploymentDocument($0, self.node.cache) })
             document.mixedPools = pools.map(\.text)
             document.warnings +=
                 cache.failedDeployments(at: time).filter { !$0.isOpen }.suffix(

@@ -33,7 +33,8 @@ extension DashboardPage {
         let attention: TemplateFields = [
             "findings": findings
                 + (status.deployments ?? []).prefix(Self.overviewRowCount).map {
-                    Self.finding(.info, "deployment", $0.summary)
+                    Self.finding(
+                        .info, "deployment", String($0.summary.trimmingPrefix("deployment ")))
                 },
             "moreFailed": failed.count > Self.overviewRowCount ? failed.count : 0,
         ]

@@ -86,7 +86,7 @@ package struct UndoRequest: Codable, Sendable {
     package var keys: [String]
     /// The revision to restore instead of the previous release.
     ///
-    /// It requires exactly one key.
+    /// It belongs to the first key. The others must be instances of the same template, and return to the same release.
     package var revision: UInt64?
     /// How the deployment proceeds.
     package var options: DeploymentOptions?

@@ -31,12 +31,16 @@ struct DeploymentController: Controller {
     private var runs: [UInt64: Run] = [:]
     /// Whether any deployment needs a controller, even if that is another host's.
     private var hasWork = false
+    private var isVoter = false
     private var isLedgerBusy = false
     private var ledgerWrittenAt: ClockReading?
     /// The ledger whose changes have been logged, and the mixed pools at that time.
     private var logged = (ledger: DeploymentLedger(in: nil), pools: [Key]())
 
-    var interval: Duration? { self.hasWork ? .milliseconds(100) : nil }
+    // No record changes when a host becomes a voter, so the others need rounds too.
+    var interval: Duration? {
+        !self.hasWork ? nil : self.isVoter ? .milliseconds(100) : .seconds(2)
+    }
 
     func observe(_ update: Learner.Update) -> Bool {
         switch update {
@@ -77,7 +81,9 @@ struct DeploymentController: Controller {
         where !row.isSettled || !row.isDelivered && cache.index.openCounts[row.number] != nil {
             numbers.insert(row.number)
         }
-        self.hasWork = !numbers.isEmpty && cache.configuration?.voter(cache.host) != nil
+        (self.hasWork, self.isVoter) = (
+            !numbers.isEmpty, cache.configuration?.voter(cache.host) != nil
+        )
         // An outage must not count against a job, so the timers start again after it.
         guard self.hasWork, cache.isComplete, cache.isFirstVoter(at: now),
             cache.health.status.quorum.isAvailable

@@ -83,9 +83,11 @@ extension ClusterCache {
             guard row.failure != nil, row.isCommitted, row.state != .superseded,
                 time.milliseconds - row.updatedAt.milliseconds < 3_600_000
             else { return false }
-            guard let record = row.culprit.flatMap({ self.keys[$0]?.record }) else { return true }
+            guard let culprit = row.culprit else { return true }
+            let record = self.keys[culprit]?.record
             // The revert has deleted a new job, or else its user has dealt with it.
-            return record.fence <= row.number && (record.job != nil || row.isReverted != nil)
+            return record?.fence ?? 0 <= row.number
+                && (record?.job != nil || row.isCulpritNew && row.isReverted != nil)
         }
     }
 

@@ -67,7 +67,10 @@ extension DeploymentScan {
         } else if job.phase == .blocked {
             text = "was not changed, because \(text)"
         }
-        if self.row?.culprit == nil { self.row?.culprit = job.key }
+        if self.row?.culprit == nil {
+            self.row?.culprit = job.key
+            self.row?.isCulpritNew = job.change == .create
+        }
         self.end(state, because: "\(job.key) \(text)")
     }
 

@@ -53,6 +53,10 @@ extension DeploymentScan {
     /// Decides the outcome of a job that has its target, or keeps waiting for it.
     mutating func watch(_ job: Job, _ row: Deployment) {
         let record = job.record
+        // The job has not shown that its dependents, or the rest of its pool, may follow.
+        guard record.job?.isStoppedByUser != true else {
+            return self.judge(job, .failed, "was stopped before it had worked")
+        }
         guard let spec = record.job?.spec, record.job?.isWanted == true else {
             return self.judge(job, .succeeded)
         }

@@ -37,6 +37,19 @@ package struct RollbackPlan {
             else { return nil }
             return revision
         }
+        /// The last revision of a deleted instance that can run beside the present ones of `siblings`.
+        func revision(matching siblings: [Member]) -> JobRevision? {
+            guard let last = self.deleted else { return nil }
+            let preferred = self.history[last.info.lastConfirmed] ?? last
+            return ([preferred] + self.history.revisions).first { revision in
+                siblings.allSatisfy { $0.matches(revision.info.lineage.release) }
+            }
+        }
+        /// Returns `false` if this instance has had `release`, and has another one now.
+        func matches(_ release: UInt64) -> Bool {
+            (self.lineage ?? self.deleted?.info.lineage)?.release == release
+                || !self.history.revisions.contains { $0.info.lineage.release == release }
+        }
         var wasCreated: Bool {
             self.record.mark.map { $0.reverted ?? $0.attempt }?.change == .create
         }
@@ -58,6 +71,19 @@ package struct RollbackPlan {
     package private(set) var isFirstRelease = false
     /// An instance that was not named and has a later release, so that the pool would be left mixed.
     package private(set) var laterInstance: Key?
+    /// The instances that stay as they are, beside which a deleted one returns.
+    private var siblings: [Member] = []
+
+    /// Returns the instances of a deleted pool that were deleted last.
+    package static func lastInstances(among all: [Key], _ cache: ClusterCache) -> [Key] {
+        let members = all.map { Self.member($0, cache) }
+        guard let first = members.first(where: { $0.deleted != nil }) else { return [] }
+        return members.filter {
+            guard let last = $0.deleted else { return false }
+            return last.prunedBy == first.deleted?.prunedBy
+                && first.matches(last.info.lineage.release)
+        }.map(\.key)
+    }
 
     /// Plans `undo` of the jobs in `named`, which belong to the pool with the keys in `all`.
     ///
@@ -79,8 +105,15 @@ package struct RollbackPlan {
             $0.missedRelease == release
                 || $0.lineage?.release == release && $0.lineage?.isConfirmed == false
         }
+        let living = members.filter { $0.lineage != nil }
+        let isOutdated = members.contains {
+            namesOnlyDeleted && named.contains($0.key) && $0.deleted != nil
+                && $0.revision(matching: living) == nil
+        }
         self.laterInstance =
-            members.first { !namesOnlyDeleted && $0.lineage?.release ?? 0 > release }?.key
+            living.first { isOutdated || !namesOnlyDeleted && $0.lineage?.release ?? 0 > release }?
+            .key
+        self.siblings = namesOnlyDeleted ? living : []
         self.plan(members, takingBack: release, as: role, isRevert: false) { member in
             guard let lineage = member.lineage else {
                 // A deleted job that is named returns, whatever has deleted it.
@@ -129,6 +162,8 @@ package struct RollbackPlan {
                 } else if lineage.release == release {
                     number = lineage.replaced
                 }
+            } else if isTaken, !self.siblings.isEmpty {
+                number = member.revision(matching: self.siblings)?.number ?? 0
             } else if isTaken,
                 let last = member.pruned?.prunedBy == release ? member.pruned : member.deleted
             {
@@ -137,8 +172,8 @@ package struct RollbackPlan {
             if number > 0, number != member.record.revisionNumber {
                 if let target = member.history[number]?.restoration(as: role) {
                     (job.target, job.revision) = (target, number)
-                    // A deleted job returns to its last set. Any other job stays in its set.
-                    job.target.set = member.deleted?.info.set
+                    // A deleted job returns to its last set. `undo` leaves any other job in its set.
+                    job.target.set = (isRevert ? member.history[number] : member.deleted)?.info.set
                 } else {
                     self.lost.append(member.key)
                     job.target = .keep

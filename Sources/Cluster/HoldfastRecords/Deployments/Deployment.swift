@@ -82,6 +82,8 @@ package struct Deployment: Hashable, Sendable {
     package var successor: UInt64 = 0
     /// The first job that has failed or was deleted.
     package var culprit: Key?
+    /// Whether this deployment has created `culprit`, so that a revert deletes it.
+    package var isCulpritNew = false
     /// Why the deployment has not succeeded.
     package var failure: String?
     /// What the deployment waits for, as the object of "waits for".
@@ -234,6 +236,7 @@ extension ByteWriter {
         for count in [row.batchCount, row.markCount, row.doneCount] { self.write(count) }
         for flag in [
             row.followsStaging, row.isCommitted, row.isLaunched, row.isDelivered, row.isSettled,
+            row.isCulpritNew,
         ] { self.write(flag) }
         self.write(row.isReverted) { $0.write($1) }
         self.writeVarint(row.successor)
@@ -260,7 +263,7 @@ extension ByteReader {
         )
         (row.followsStaging, row.isCommitted) = (try self.bool(), try self.bool())
         (row.isLaunched, row.isDelivered) = (try self.bool(), try self.bool())
-        row.isSettled = try self.bool()
+        (row.isSettled, row.isCulpritNew) = (try self.bool(), try self.bool())
         row.isReverted = try self.bool() ? try self.bool() : nil
         row.successor = try self.smallCounter()
         row.culprit = try self.bool() ? try self.key() : nil

@@ -165,9 +165,7 @@ extension KeyRecord {
             isFatal = self.idleReason != .none || mark.attempt.interruptions >= 3
             guard isFatal else { return self.mark = mark }
         } else {
-            // A stopped instance has not shown that the rest of its pool may follow.
-            guard isStarted, mark.isInstance, run.cause == .stopped, !job.isWanted else { return }
-            isFatal = true
+            return
         }
         mark.attempt.failedRun = run
         if isFatal, isStarted { mark.attempt.phase = .failed }

@@ -2,6 +2,7 @@ internal import ArgumentParser
 internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
+internal import HoldfastRecords
 
 /// `holdfast undo`: takes the last release of some jobs back.
 struct UndoCommand: ParsableCommand {
@@ -16,6 +17,9 @@ struct UndoCommand: ParsableCommand {
             An instance takes its release back in its whole pool, including the instances that the \
             release has added or removed. If the last deployment has not reached a job, or was \
             reverted, the job stays as it is, and that deployment stops.
+
+            With --to, only the named jobs change. For a template, give a revision of its first \
+            instance, and the others return to the same release.
 
             The cluster performs the rollback like 'holdfast apply', and the restored definitions get \
             new revision numbers. A migration is not run again.
@@ -46,13 +50,20 @@ struct UndoCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.options.connection.client()
-        let jobs = try JobSelection(self.keys, to: "roll back", client) { $0.revision != nil }
-        guard self.to == nil || jobs.keys.count == 1 else {
-            throw ValidationError("--to requires exactly one job")
+        // Only the agent knows the instances of a pool that was deleted.
+        let deleted = try self.keys.filter {
+            try $0.isTemplate && client.jobs(matching: $0).isEmpty
+        }
+        let others = self.keys.filter { !deleted.contains($0) }
+        var keys = try JobSelection(others, to: "roll back", client) { $0.revision != nil }.keys
+        keys += try deleted.map { try Key($0.description) }
+        let names = Set(keys.map { $0.template ?? $0 })
+        guard self.to == nil || names.count == 1 else {
+            throw ValidationError("--to requires one job, or the instances of one template")
         }
         let request = UndoRequest(
-            keys: jobs.keys.map(\.text), revision: self.to,
-            options: try self.options.deploymentOptions())
+            keys: keys.map(\.text), revision: self.to, options: try self.options.deploymentOptions()
+        )
         let watcher = try DeploymentWatcher(of: "the rollback", client) {
             try await $0.call(EndpointRequest(.undoJobs, body: request))
         }
@@ -62,7 +73,7 @@ struct UndoCommand: ParsableCommand {
                 Output.error("holdfast: restoring revision \(revision) of \(name)")
             } else if let revision = row.revision {
                 Output.error(
-                    "holdfast: \(name) does not have the latest release, and keeps revision \(revision)"
+                    "holdfast: \(name) keeps revision \(revision)"
                 )
             }
         }

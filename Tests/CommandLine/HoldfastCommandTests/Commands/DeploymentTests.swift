@@ -50,6 +50,60 @@ final class DeploymentTests {
             .filter { $0.desiredState != .absent }.map(\.key)
     }
 
+    /// Applies releases of the pool `w@`, each with a version and a number of instances.
+    private func deployPool(_ releases: [(String, Int)]) throws {
+        for (version, count) in releases {
+            try self.write(
+                "a.yaml", jobs: "{w@: {command: [/bin/echo, \(version)], instances: \(count)}}")
+            try self.run("apply a.yaml")
+        }
+    }
+
+    /// Returns the versions of all jobs.
+    private func pool() throws -> String {
+        try self.keys().map { key in
+            try self.server.call(EndpointRequest(.getKey, key)).job?.spec().command.last ?? ""
+        }.joined()
+    }
+
+    @Test("A deleted instance returns only on the release of its pool")
+    func deletedInstance() throws {
+        try self.deployPool([("a", 3), ("b", 2), ("c", 2)])
+        #expect(try self.run("undo w@3", status: 1).contains("would be left mixed"))
+        for line in ["delete w@2", "undo w@1", "undo w@2"] { try self.run(line) }
+        #expect(try self.pool() == "bb")
+        try self.run("delete w@ --yes")
+        try self.run("undo w@")
+        #expect(try self.pool() == "bb")
+        try self.run("undo other@", status: 4)
+    }
+
+    @Test("undo --to takes a whole pool to one release, which undo takes back again")
+    func chosenRelease() throws {
+        try self.deployPool([("a", 1), ("b", 2), ("c", 2)])
+        try self.run("undo w@ --to 1", status: 4)
+        try self.run("undo w@ --to 2")
+        #expect(try self.pool() == "bb")
+        try self.run("undo w@")
+        #expect(try self.pool() == "cc")
+    }
+
+    @Test("A stop fails a deployment, whose revert restores the job's set and ends with the job")
+    func stoppedJob() throws {
+        try self.write("a.yaml", jobs: "{x: {start: automatic}}")
+        try self.run("apply a.yaml --min-healthy-time 0s")
+        try self.write("b.yaml", jobs: "{x: {start: automatic, nice: 1}}")
+        try self.run("apply b.yaml --min-healthy-time 1h --auto-revert --no-wait")
+        try self.run("stop x")
+        let row = try self.server.call(
+            EndpointRequest(.getDeployment, "2").with(.wait, .seconds(60)))
+        #expect(row.reverted == true && row.failure == "x was stopped before it had worked")
+        #expect(try self.run("revisions x").hasSuffix("/a.yaml\n"))
+        #expect(try self.run("status").contains("was reverted"))
+        try self.run("delete x")
+        #expect(try !self.run("status").contains("was reverted"))
+    }
+
     @Test("--prune deletes only the jobs of the given files, as diff predicts")
     func pruneByFile() throws {
         try self.write("d/a.yaml", jobs: "{a1: {}, a2: {}, a3: {}}")
@@ -145,20 +199,11 @@ final class DeploymentTests {
 
     @Test("undo goes back one release at a time, with the instances that it has added or removed")
     func repeatedUndo() throws {
-        func pool() throws -> String {
-            try self.keys().map { key in
-                try self.server.call(EndpointRequest(.getKey, key)).job?.spec().command.last ?? ""
-            }.joined()
-        }
-        for (version, count) in [("a", 2), ("b", 3), ("b", 1), ("a", 2)] {
-            try self.write(
-                "a.yaml", jobs: "{w@: {command: [/bin/echo, \(version)], instances: \(count)}}")
-            try self.run("apply a.yaml")
-        }
+        try self.deployPool([("a", 2), ("b", 3), ("b", 1), ("a", 2)])
         #expect(try self.run("revisions w@1").split(separator: "\n").count == 5)
         for expected in ["b", "bbb", "aa"] {
             try self.run("undo w@")
-            #expect(try pool() == expected)
+            #expect(try self.pool() == expected)
         }
         #expect(try self.run("undo w@", status: 4).contains("no earlier release"))
     }

@@ -71,7 +71,7 @@ extension EndToEndTests {
                     try cluster.expectCommand(apply, status: 1, prints: "because w@1 has failed")
                 }
                 try cluster.expectCommand(
-                    "holdfast undo w@", prints: "w@2 does not have the latest")
+                    "holdfast undo w@", prints: "w@2 keeps revision")
                 try cluster.expectCommand(
                     "touch bad; HOLDFAST_MIN_HEALTHY_TIME=1s holdfast restart w@ --timeout 3s || echo status $?",
                     prints: "did not restart w@2, w@3")
@@ -112,7 +112,7 @@ extension EndToEndTests {
                 try cluster.expectCommand(
                     "\(apply) 2s", status: 1, prints: "not applied, because x@1 has failed")
                 try cluster.expectCommand("holdfast get x@3", prints: "sleep 902")
-                try cluster.expectCommand("holdfast undo x@1 --to 2 && holdfast undo x@2 --to 2")
+                try cluster.expectCommand("holdfast undo x@ --to 2")
 
                 try release("exec sleep 904.%i")
                 try cluster.expectCommand(
@@ -120,7 +120,7 @@ extension EndToEndTests {
                     \(apply) 1h & until holdfast get x@1 | grep -q 904; do sleep 0.1; done
                     kill $!; until holdfast whereis x@1; do sleep 0.1; done
                     holdfast undo x@ && test $(holdfast get x@ | grep -c 'sleep 902') = 3
-                    """, prints: "x@3 does not have the latest release")
+                    """, prints: "x@3 keeps revision")
             }
         }
 

@@ -30,6 +30,7 @@ import Testing
     // - 7: A non-voter knew only the voter's clock, and followed its own, which was behind.
     // - 57: A second recovery reserved the store for the cluster that it was replacing.
     // - 912001592: A standby whose disk hung announced its takeover before it had stored it.
+    // - 913001133: The age of a run included the restart delay before it.
     // Two more found errors of the checker:
     // - 845102454: A host that a restored copy did not know counted its sessions from 1.
     // - 845103196: A voter repeated a commit from its own loading over a standby's swap.
@@ -38,6 +39,7 @@ import Testing
         arguments: [
             (FaultProfile.schedules, 47), (.schedules, 7), (.recovery, 57),
             (.mixed, 912_001_592), (.recovery, 845_102_454), (.stores, 845_103_196),
+            (.pools, 913_001_133),
         ] as [(FaultProfile, UInt64)])
     func storeSeeds(profile: FaultProfile, seed: UInt64) {
         var simulation = Simulation(profile.settings(seed: seed).on(.etcd))

@@ -59,7 +59,7 @@ extension Simulation {
     private mutating func actAsDeployer() {
         let host = self.random.below(self.hosts.count)
         let key = self.random.pick(DeploymentWorkload.keys)
-        switch self.random.below(24) {
+        switch self.random.below(25) {
         case 0..<9: self.applyRelease(isGood: self.random.chance(0.5))
         case 9..<11: self.apply(self.deployments.releases[self.deployments.releases.count - 1])
         case 11..<13: self.apply(self.random.pick(self.deployments.releases))
@@ -81,6 +81,17 @@ extension Simulation {
         case 21 where self.settings.plan.majorityLosses == 0:
             let drain = self.random.chance(0.5) ? HostRecord.Drain(until: nil) : nil
             self.request(.drain(self.random.pick(self.names), drain), on: host)
+        case 22:
+            // The pool has a file of its own, and its migration belongs to another deployment.
+            var (spec, options) = (self.drawService(isGood: true), self.drawOptions(.apply))
+            (spec.role, spec.dependencies) = (options.role, [DeploymentWorkload.migration])
+            options.revertsOnFailure = false
+            let jobs = DeploymentWorkload.pool.filter { self.chosen($0)?.job != nil }
+            self.deploy(
+                DeploymentWorkload.pool.map {
+                    .init($0, jobs.contains($0) ? DeploymentTarget(spec) : .delete)
+                },
+                options, on: host)
         case _ where self.checker.deployments.hasInterference:
             self.sendLater(
                 .change(key, self.random.pick([.stop, .start, .start, .remove])), nil, on: host)
@@ -226,6 +237,12 @@ extension Simulation {
         case .staged(let row, _):
             guard var next else { return }
             next.continues = row.number
+            // A later deployment deletes a job, whose record can be collected before this one names it.
+            if !self.haveFaultsEnded, self.random.chance(0.4) {
+                self.deploy(
+                    [.init(DeploymentWorkload.backfill, .delete)], self.drawOptions(.apply),
+                    on: host)
+            }
             self.queue.add(
                 .controllerEvent(
                     host, incarnation: self.hosts[host].agentIncarnation, .submit(.deploy(next))),
