@@ -149,7 +149,12 @@ package struct RollbackPlan {
         takesBack: (Member) -> Bool
     ) {
         let taken = members.map(takesBack)
-        let hasFallback = zip(members, taken).contains { $1 && $0.lineage?.fallback ?? 0 > 0 }
+        // An instance that the release has not reached is already where the others return to.
+        let hasFallback = zip(members, taken).contains {
+            $1
+                ? $0.lineage?.fallback ?? 0 > 0
+                : $0.missedRelease == release && $0.lineage?.isConfirmed == true
+        }
         for (member, isTaken) in zip(members, taken) {
             var job = Job(key: member.key, target: .delete, fence: member.record.fence)
             let current = member.record.job

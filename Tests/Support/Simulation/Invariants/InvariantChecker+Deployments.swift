@@ -116,7 +116,10 @@ extension InvariantChecker {
         for job in jobs {
             let record = self.deployments.records[job.key] ?? KeyRecord()
             guard let spec = job.target.spec, record.fence <= row.number else { continue }
-            self.deployments.deliveredCommands[job.key] = spec.command
+            // Without any confirmed revision, `undo` restores another one, which it does not confirm.
+            let isConfirmed = job.target.lineage?.isConfirmed != false
+            self.deployments.deliveredCommands[job.key] = isConfirmed ? spec.command : nil
+            if !isConfirmed, job.key.template != nil { self.deployments.isPoolUniform = false }
             guard record.job != nil || !self.deployments.hasInterference else { continue }
             if record.job?.spec.command != spec.command {
                 self.fail(.successIsTrue, "\(row.summary), but \(job.key) lacks its definition")
