@@ -20,6 +20,7 @@ struct DeploymentController: Controller {
         var queue: [(key: Key, request: NodeRequest)] = []
         var window = RequestWindow()
         var busyKeys: Set<Key> = []
+        /// The first time that was seen after the last scan, so that a slow scan does not use up its own pause.
         var scannedAt: ClockReading?
         var cost = 0
         var responseCount = 0
@@ -127,16 +128,21 @@ struct DeploymentController: Controller {
         _ run: inout Run, _ number: UInt64, _ cache: ClusterCache, at now: EventTime
     ) {
         let (row, count) = (cache.deployments[number], cache.index.marks[number]?.count ?? 0)
-        let pause = run.cost <= 64 ? .zero : Duration.microseconds(30) * run.cost
+        // While the first changes are being sent, another scan would hardly do more than update the progress.
+        let isLaunching = row?.isLaunched == false && !run.queue.isEmpty
+        let pause =
+            run.cost <= 64 ? .zero : Duration.microseconds(isLaunching ? 200 : 30) * run.cost
+        let scannedAt = run.scannedAt ?? now.clocks
+        run.scannedAt = scannedAt
         let isWorkedOff = run.queue.isEmpty && run.busyKeys.isEmpty && run.responseCount > count / 8
         guard
             row?.state != run.rows.scanned?.state || isWorkedOff
-                || run.scannedAt.map(now.clocks.voterElapsed) ?? pause >= pause
+                || now.clocks.voterElapsed(since: scannedAt) >= pause
         else { return }
         var scan = DeploymentScan(number, run.memory, cache, at: now)
         scan.run()
         (run.memory, run.rows, run.queue) = (scan.memory, (row, scan.row), scan.requests.reversed())
-        (run.scannedAt, run.cost, run.responseCount) = (now.clocks, scan.cost, 0)
+        (run.scannedAt, run.cost, run.responseCount) = (nil, scan.cost, 0)
     }
 
     /// Returns an event for each deployment that has changed, and for each pool that was left mixed.

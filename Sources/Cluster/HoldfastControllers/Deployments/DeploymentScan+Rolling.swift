@@ -145,8 +145,11 @@ extension DeploymentScan {
     /// Returns whether the job must wait for a job of this deployment, and the one-time jobs that it waits for.
     private mutating func obstacles(to job: Job) -> (isHeld: Bool, unfinished: [Key]) {
         let spec = job.mark.target?.spec ?? job.record.job?.spec
+        guard let dependencies = spec?.dependencies, !dependencies.isEmpty else {
+            return (false, [])
+        }
         var found = Obstacles()
-        for key in spec?.dependencies ?? [] { found.add(self.obstacles(behind: key, depth: 0)) }
+        for key in dependencies { found.add(self.obstacles(behind: key, depth: 0)) }
         guard found.unapplied == nil else { return (true, []) }
         // An earlier revision of a job could always start (C17).
         let isGated = !job.mark.isRestoration && job.change != .restart

@@ -15,10 +15,15 @@ struct DeploymentScan {
         var readHistories: Set<Key> = []
     }
 
-    struct Job {
+    /// A marked job, which is a class because a scan passes each of these large values on many times.
+    final class Job {
         let key: Key
         let record: KeyRecord
         let mark: DeploymentMark
+
+        init(key: Key, record: KeyRecord, mark: DeploymentMark) {
+            (self.key, self.record, self.mark) = (key, record, mark)
+        }
 
         var phase: DeploymentMark.Phase { self.mark.attempt.phase }
         var change: DeploymentMark.Change { self.mark.attempt.change }
