@@ -58,6 +58,16 @@ final class DeploymentService {
             + (request.jobs.count == 1
                 ? "the job"
                 : request.continues != nil ? "the jobs" : "any of the \(request.jobs.count) jobs")
+        // A request can end other deployments without changing a job, even if it is then refused.
+        let ledger = self.node.cache.deployments
+        if let number = request.continues
+            ?? ledger.rows.last(where: { $0.nonce == request.nonce })?.number
+        {
+            for row in ledger.rows where row.successor == number {
+                auditor.record(
+                    AuditRecord("\(verb) (supersede deployment \(row.number))", key: nil, .done))
+            }
+        }
         switch result {
         case .refused(let refusal): completion(.failure(self.failure(summary, refusal)))
         case .unknown(let number):
@@ -65,6 +75,10 @@ final class DeploymentService {
             completion(
                 .failure(self.context.failure(summary, .unknown, checkWith: "holdfast status")))
         case .staged(let row, let effects):
+            // Another user may have sent the earlier batches.
+            if request.continues != nil, request.isLast, row.markCount > 0 {
+                auditor.record(AuditRecord("\(verb) (deployment \(row.number))", key: nil, .done))
+            }
             let rows = zip(request.jobs, effects).map { job, effect in
                 if let action = Self.auditAction(effect, verb) {
                     auditor.record(AuditRecord(action, key: job.key, .done))

@@ -50,6 +50,17 @@ package struct RollbackPlan {
             (self.lineage ?? self.deleted?.info.lineage)?.release == release
                 || !self.history.revisions.contains { $0.info.lineage.release == release }
         }
+        /// Returns the revision that an operator's revert has restored with fewer rights than `role`, if any.
+        func demotedRevision(of role: JobRole) -> JobRevision? {
+            guard self.record.mark?.isRevert == true, var spec = self.record.job?.spec,
+                spec.role < role
+            else { return nil }
+            spec.role = role
+            let replaced = self.history.revisions.first {
+                $0.info.lineage.release == self.lineage?.release
+            }
+            return replaced?.spec == spec ? replaced : nil
+        }
         var wasCreated: Bool {
             self.record.mark.map { $0.reverted ?? $0.attempt }?.change == .create
         }
@@ -173,6 +184,8 @@ package struct RollbackPlan {
                 let last = member.pruned?.prunedBy == release ? member.pruned : member.deleted
             {
                 number = member.history[last.info.lastConfirmed]?.number ?? last.number
+            } else if !isRevert, member.missedRelease == release {
+                number = member.demotedRevision(of: role)?.number ?? number
             }
             if number > 0, number != member.record.revisionNumber {
                 if let target = member.history[number]?.restoration(as: role) {

@@ -1,5 +1,6 @@
 import HoldfastAPI
 import HoldfastAPISupport
+import HoldfastControllers
 import HoldfastCore
 import HoldfastNode
 import HoldfastRecords
@@ -27,6 +28,27 @@ struct AuditTrailTests {
         }
         #expect(records.count == 201 && Set(records.dropLast().map(\.key)) == Set(keys))
         #expect(records.last == AuditRecord("apply (change)", key: keys[1], .done))
+        try host.shutDown()
+    }
+
+    @Test("An apply that changes nothing is recorded if it ends another deployment")
+    func superseding() throws {
+        let host = try SingleHostCluster(fakeGuard: FakeGuard())
+        let (key, spec) = (try Key("job"), JobSpec(command: ["/bin/true"], start: .onDemand))
+        let records: [AuditRecord] = try host.run { client, promise in
+            let service = SingleHostCluster.services(of: client)
+            var records: [AuditRecord] = []
+            service.apply([(key, spec)]) { _ in
+                var open = DeploymentRequest(.init(.apply), [.init(key, .delete)], nonce: 1)
+                open.isLast = false
+                service.deployments.deploy(open) { _ in
+                    service.apply([(key, spec)], auditor: Auditor { records.append($0) }) { _ in
+                        promise.succeed(records)
+                    }
+                }
+            }
+        }
+        #expect(records == [AuditRecord("apply (supersede deployment 2)", key: nil, .done)])
         try host.shutDown()
     }
 
