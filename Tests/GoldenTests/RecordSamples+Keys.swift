@@ -141,7 +141,10 @@ extension RecordSamples {
                     expectedEvery: .seconds(3600))
             },
             self.job("cluster-alerts") { $0.alertHooks.clusterDelay = .seconds(120) },
-            self.job("address") { $0.placement.address = IPPrefix("192.0.2.10/24") },
+            self.job("address") {
+                $0.placement.addresses = ["192.0.2.10/24", "2001:db8::a/64"].compactMap(
+                    IPPrefix.init)
+            },
             self.job("spread") { $0.placement.spread = .zone },
             self.job("journal") { $0.logs.target = .journal },
             self.job("number-restart") {

@@ -179,7 +179,7 @@ def debian_packages(phase):
         "disks": "e2fsprogs iproute2 python3-fusepy",
         "interruptions": "iproute2 postgresql-15 strace tini",
         "budgets": "valgrind",
-        "install": machines + "curl rpm",
+        "install": machines + "curl nftables nginx-light rpm",
         "release": machines + "ansible-core ansible-lint apt-utils curl gnupg openssh-client openssh-server "
                               "postgresql-15 python3-apt python3-venv rpm sudo",
         "limits": "binutils busybox-static cpio qemu-system-x86 systemd",

@@ -5,4 +5,4 @@ jobs:
     address: 192.0.2.10/24                  # An unused address in the hosts' subnet
     command: [python3, -m, http.server, --bind, 192.0.2.10, "8000"]
     directory: /srv/www
-    ready: {command: [curl, -fsI, "http://192.0.2.10:8000/"]}
+    ready: {http: {port: 8000}}

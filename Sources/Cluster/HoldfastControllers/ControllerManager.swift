@@ -45,16 +45,18 @@ package struct ControllerManager: Sendable {
             ControllerRunner(PoolController()),
             ControllerRunner(DeploymentStager()),
             ControllerRunner(DeploymentController()),
+            ControllerRunner(AddressReservationController()),
             ControllerRunner(InvitationController()),
             ControllerRunner(AgreedSequenceController(randomness: randomness)),
         ]
     }
 
-    /// Creates a manager with only the controllers that finish drains and deployments.
+    /// Creates a manager with only the controllers that finish drains, deployments and launches.
     package init() {
         self.runners = [
             ControllerRunner(PoolController()), ControllerRunner(DeploymentStager()),
             ControllerRunner(DeploymentController()),
+            ControllerRunner(AddressReservationController()),
         ]
     }
 

@@ -24,11 +24,13 @@ package enum ControllerOperation: Sendable {
     case resumeSequence(IDSequenceName, after: UInt64)
     /// Replaces the problems that a host has reported about itself.
     case reportProblems(HostName, [HostProblem])
+    /// Binds floating addresses to a run that holds its key (C31).
+    case reserveAddresses([IPPrefix], for: EntryBoundKeyHolding)
 
     /// The internal entry that the operation changes.
     var entry: EntryID? {
         switch self {
-        case .deploy, .cancelDeployment: nil
+        case .deploy, .cancelDeployment, .reserveAddresses: nil
         case .saveRevision(let key, _): RevisionHistory.entry(of: key)
         case .createInvitation(let id, _, _), .useInvitation(let id, _): EntryID(invitation: id)
         case .allocate(let name, _), .hostNumber(let name), .resumeSequence(let name, _):
@@ -59,6 +61,8 @@ package enum ControllerOperationResult: Equatable, Sendable {
     case sequenceHeld(last: UInt64)
     /// The request does not fit between the highest issued number and the sequence's maximum.
     case sequenceExhausted(last: UInt64, maximum: UInt64)
+    /// A floating address was not reserved.
+    case addressRefused(reason: String, isTransient: Bool)
     /// Every attempt conflicted with a write by another host, so nothing was changed.
     case contention
     /// The node did not confirm the write.

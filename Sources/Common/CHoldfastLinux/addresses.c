@@ -183,6 +183,11 @@ int holdfast_open_neighbor_socket(uint8_t size) {
     /* Neighbors ignore a packet with any other hop limit. */
     int hops = 255;
     setsockopt(fd, IPPROTO_IPV6, IPV6_MULTICAST_HOPS, &hops, sizeof hops);
+    int on = 1;
+    if (setsockopt(fd, IPPROTO_IPV6, IPV6_RECVHOPLIMIT, &on, sizeof on) < 0 ||
+        setsockopt(fd, IPPROTO_IPV6, IPV6_RECVPKTINFO, &on, sizeof on) < 0) {
+        return finish(fd, -1);
+    }
     struct icmp6_filter filter;
     ICMP6_FILTER_SETBLOCKALL(&filter);
     ICMP6_FILTER_SETPASS(ND_NEIGHBOR_ADVERT, &filter);
@@ -238,19 +243,46 @@ int holdfast_send_to_neighbors(int fd, const struct holdfast_address *address, b
     return sent < 0 ? -errno : 0;
 }
 
-int holdfast_receive_from_neighbor(int fd, uint8_t size, uint8_t *address) {
-    union {
-        struct ether_arp arp;
-        struct nd_neighbor_advert advertisement;
-    } packet;
-    ssize_t count = recv(fd, &packet, sizeof packet, 0);
+static int receive_arp(int fd, uint8_t *address) {
+    struct ether_arp packet;
+    struct sockaddr_ll sender = {0};
+    socklen_t length = sizeof sender;
+    ssize_t count = recvfrom(fd, &packet, sizeof packet, 0, (struct sockaddr *)&sender, &length);
     if (count < 0) return -errno;
-    if (size == 4) {
-        if (count < (ssize_t)sizeof packet.arp || packet.arp.arp_op != htons(ARPOP_REPLY)) return 0;
-        memcpy(address, packet.arp.arp_spa, 4);
-        return 1;
+    /* A frame of a VLAN that this host has not joined counts as one for another host. */
+    if (count < (ssize_t)sizeof packet || sender.sll_pkttype >= PACKET_OTHERHOST ||
+        packet.arp_op != htons(ARPOP_REPLY) || packet.arp_pro != htons(ETH_P_IP) ||
+        packet.arp_hln != ETH_ALEN || packet.arp_pln != 4) {
+        return 0;
     }
-    if (count < (ssize_t)sizeof packet.advertisement) return 0;
-    memcpy(address, &packet.advertisement.nd_na_target, 16);
-    return (packet.advertisement.nd_na_flags_reserved & ND_NA_FLAG_SOLICITED) != 0;
+    memcpy(address, packet.arp_spa, 4);
+    return sender.sll_ifindex;
+}
+
+/* Validates an advertisement as in RFC 4861, section 7.1.2. A router would have lowered its hop limit. */
+static int receive_advertisement(int fd, uint8_t *address) {
+    struct nd_neighbor_advert packet;
+    _Alignas(struct cmsghdr) char control[128];
+    struct msghdr message = {.msg_iov = &(struct iovec){&packet, sizeof packet}, .msg_iovlen = 1,
+                             .msg_control = control, .msg_controllen = sizeof control};
+    ssize_t count = recvmsg(fd, &message, 0);
+    if (count < 0) return -errno;
+    int hops = 0;
+    struct in6_pktinfo arrival = {0};
+    for (struct cmsghdr *each = CMSG_FIRSTHDR(&message); each; each = CMSG_NXTHDR(&message, each)) {
+        if (each->cmsg_level != IPPROTO_IPV6) continue;
+        if (each->cmsg_type == IPV6_HOPLIMIT) memcpy(&hops, CMSG_DATA(each), sizeof hops);
+        if (each->cmsg_type == IPV6_PKTINFO) memcpy(&arrival, CMSG_DATA(each), sizeof arrival);
+    }
+    if (count < (ssize_t)sizeof packet || hops != 255 || packet.nd_na_type != ND_NEIGHBOR_ADVERT ||
+        packet.nd_na_code != 0 || !(packet.nd_na_flags_reserved & ND_NA_FLAG_SOLICITED) ||
+        IN6_IS_ADDR_MULTICAST(&arrival.ipi6_addr)) {
+        return 0;
+    }
+    memcpy(address, &packet.nd_na_target, 16);
+    return (int)arrival.ipi6_ifindex;
+}
+
+int holdfast_receive_from_neighbor(int fd, uint8_t size, uint8_t *address) {
+    return size == 4 ? receive_arp(fd, address) : receive_advertisement(fd, address);
 }

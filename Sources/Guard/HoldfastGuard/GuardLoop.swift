@@ -207,7 +207,7 @@ final class GuardLoop {
     /// Checks whether the virtual machine was paused or cloned (S8).
     ///
     /// The check runs periodically, and before every event that could launch, thaw or renew.
-    private func checkVMClock() {
+    func checkVMClock() {
         switch self.vmClock?.pollChange() {
         case .none?, nil: return
         case .disrupted:

@@ -52,6 +52,8 @@ package enum GuardEvent: Hashable, Sendable {
     case escaped(slot: Int)
     /// No process of a killed run can execute any longer, although some have not exited yet (G11).
     case halted(slot: Int)
+    /// The keeper of the floating addresses has applied an order (G30).
+    case addresses(AddressReport)
     /// The event loop has executed the effects of `enforce`.
     ///
     /// The state machine now checks whether all runs are quiescent, and whether the guard can exit.

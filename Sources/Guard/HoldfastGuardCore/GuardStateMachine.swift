@@ -95,6 +95,8 @@ package struct GuardStateMachine: Hashable, Sendable {
     var runs: [GuardRun?] = []
     var slotsByKey: [ByteEqualString: Int] = [:]
     var slotsByNonce: [Nonce: Int] = [:]
+    /// The floating addresses of the runs that have any, by slot.
+    var addresses: [Int: RunAddresses] = [:]
     /// The number of attachments that hold a lock or are being granted one.
     var heldCount = 0
     var exits = UnacknowledgedExits()
@@ -168,6 +170,7 @@ package struct GuardStateMachine: Hashable, Sendable {
         case .emptied(let slot): self.handleEmptied(slot, at: now)
         case .escaped(let slot): self.handleEscaped(slot, at: now)
         case .halted(let slot): self.handleHalted(slot, at: now)
+        case .addresses(let report): self.receive(report, at: now)
         case .enforced:
             self.endDueWarnings(at: now) + self.completeTransitions(at: now)
                 + self.extendKernelTimer()
@@ -226,6 +229,7 @@ package struct GuardStateMachine: Hashable, Sendable {
     mutating func freeSlot(_ slot: Int) {
         guard let run = self.run(in: slot) else { return }
         self.runs[slot] = nil
+        self.addresses[slot] = nil
         guard let attachment = run.attachment else {
             self.slotsByKey[ByteEqualString(run.name.key)] = nil
             return

@@ -42,10 +42,15 @@ static int start_connection(const struct sockaddr *address, socklen_t size) {
     return connect(fd, address, size) == 0 || errno == EINPROGRESS ? fd : abandon(fd);
 }
 
-int holdfast_run_connect_port(uint16_t port) {
-    struct sockaddr_in address = {
-        .sin_family = AF_INET, .sin_port = htons(port), .sin_addr = {htonl(INADDR_LOOPBACK)}};
-    return start_connection((struct sockaddr *)&address, sizeof address);
+int holdfast_run_connect_port(const uint8_t *host, size_t size, uint16_t port) {
+    struct sockaddr_in four = {.sin_family = AF_INET, .sin_port = htons(port)};
+    struct sockaddr_in6 six = {.sin6_family = AF_INET6, .sin6_port = htons(port)};
+    if (size == 4) {
+        memcpy(&four.sin_addr, host, 4);
+        return start_connection((struct sockaddr *)&four, sizeof four);
+    }
+    memcpy(&six.sin6_addr, host, 16);
+    return start_connection((struct sockaddr *)&six, sizeof six);
 }
 
 int holdfast_run_connect_path(const char *path) {
@@ -171,20 +176,28 @@ static const void *find_attribute(const void *payload, size_t size, size_t offse
     return NULL;
 }
 
-/* Ranks a local address as the kernel does: a specific one first, and IPv4 before IPv6. */
-static int precedence(bool is_ipv6, const uint32_t address[4], bool is_ipv6_only) {
-    uint32_t loopback = htonl(INADDR_LOOPBACK);
-    if (!is_ipv6) return address[0] == loopback ? 4 : address[0] == 0 ? 2 : 0;
-    if (is_ipv6_only || address[0] != 0 || address[1] != 0) return 0;
-    if (address[2] == htonl(0xFFFF) && address[3] == loopback) return 3;
-    return (address[2] == 0 || address[2] == htonl(0xFFFF)) && address[3] == 0 ? 1 : 0;
-}
-
 struct tcp_search {
+    const uint8_t *host;
+    size_t size;
     uint16_t port;
     struct holdfast_run_listener *listeners;
     int count, capacity;
 };
+
+/* Ranks a local address as the kernel does: a specific one first, and IPv4 before IPv6. */
+static int precedence(
+    const struct tcp_search *search, bool is_ipv6, const uint32_t address[4], bool is_ipv6_only) {
+    if (search->size == 16) {
+        if (!is_ipv6) return 0;
+        return memcmp(address, search->host, 16) == 0 ? 2 : memcmp(address, &in6addr_any, 16) == 0;
+    }
+    uint32_t host;
+    memcpy(&host, search->host, sizeof host);
+    if (!is_ipv6) return address[0] == host ? 4 : address[0] == 0 ? 2 : 0;
+    if (is_ipv6_only || address[0] != 0 || address[1] != 0) return 0;
+    if (address[2] == htonl(0xFFFF) && address[3] == host) return 3;
+    return (address[2] == 0 || address[2] == htonl(0xFFFF)) && address[3] == 0 ? 1 : 0;
+}
 
 static void visit_tcp(const void *payload, size_t size, void *context) {
     struct tcp_search *search = context;
@@ -197,7 +210,7 @@ static void visit_tcp(const void *payload, size_t size, void *context) {
     /* Interface 1 is the loopback device. */
     if (socket->id.idiag_if <= 1) {
         found.precedence = precedence(
-            socket->idiag_family == AF_INET6, socket->id.idiag_src, ipv6_only && *ipv6_only);
+            search, socket->idiag_family == AF_INET6, socket->id.idiag_src, ipv6_only && *ipv6_only);
     }
     search->listeners[search->count++] = found;
 }
@@ -216,15 +229,16 @@ static int read_tcp_table(const char *path, bool is_ipv6, struct tcp_search *sea
         if (port != search->port) continue;
         sscanf(text, "%8X%8X%8X%8X", address, address + 1, address + 2, address + 3);
         search->listeners[search->count++] = (struct holdfast_run_listener){
-            .inode = inode, .user = user, .precedence = precedence(is_ipv6, address, false)};
+            .inode = inode, .user = user, .precedence = precedence(search, is_ipv6, address, false)};
     }
     fclose(file);
     return 0;
 }
 
 int holdfast_run_tcp_listeners(
-    uint16_t port, struct holdfast_run_listener *listeners, int capacity) {
-    struct tcp_search search = {port, listeners, 0, capacity};
+    const uint8_t *host, size_t size, uint16_t port, struct holdfast_run_listener *listeners,
+    int capacity) {
+    struct tcp_search search = {host, size, port, listeners, 0, capacity};
     struct inet_diag_req_v2 request = {
         .sdiag_family = AF_INET, .sdiag_protocol = IPPROTO_TCP, .idiag_states = 1 << TCP_LISTEN,
         .id = {.idiag_sport = htons(port)}};

@@ -3,6 +3,7 @@ import CHoldfastRun
 import Glibc
 import HoldfastCore
 import HoldfastGuardCore
+import HoldfastLinux
 import HoldfastRunCore
 
 /// The hooks, probes and commands of a run.
@@ -13,7 +14,7 @@ extension Runner {
             let hook = self.run.plan.job.preStart[index]
             self.startHelper(hook.command, for: task, asRoot: hook.runsAsRoot)
         case .listenerCheck:
-            let failure = self.run.plan.listeners.compactMap(self.listenerFailure).first
+            let failure = self.run.plan.listeners.compactMap(self.ownership.failure(at:)).first
             self.answers.append(
                 .taskFinished(task, failure ?? ListenerOwnershipCheck.accessFailure(self.run.plan)))
         case .readinessProbe(let probe), .healthProbe(let probe):
@@ -52,9 +53,8 @@ extension Runner {
 
     // MARK: - Sockets
 
-    private func listenerFailure(_ listener: RunnerPlan.Listener) -> RunStepFailure? {
+    private var ownership: ListenerOwnershipCheck {
         ListenerOwnershipCheck(membership: self.membership, environment: self.run.environment)
-            .failure(at: listener)
     }
 
     private func startProbe(_ task: RunTask, port: UInt16?, http: HTTPProbe?) {
@@ -63,11 +63,22 @@ extension Runner {
                 "the probe names no port, and the job has no 'port' or 'socket'")
             return self.answers.append(.taskFinished(task, failure))
         }
-        if case .readinessProbe = task, port != nil, let failure = self.listenerFailure(target) {
+        let address = port.flatMap {
+            self.ownership.address(ofPort: $0, among: self.run.spec.addresses)
+        }
+        // G31: the job still listens, and is not to blame for a missing address.
+        if case .healthProbe = task, self.machine.isReady, let address,
+            !InterfaceAddress.areFloating([address])
+        {
+            return self.answers.append(.taskFinished(task, nil))
+        }
+        if case .readinessProbe = task, port != nil, address == nil,
+            let failure = self.ownership.failure(at: target)
+        {
             return self.answers.append(.taskFinished(task, failure))
         }
         self.probe = SocketProbe(
-            task, to: target, http: http,
+            task, to: target, at: address, http: http,
             hasProxyHeader: self.run.plan.expectsProxyHeader(at: target))
         self.advanceProbe()
     }

@@ -35,6 +35,7 @@ package struct RunStateMachine: Sendable {
     private let processID: Int32
 
     var phase = Phase.preparing
+    package var isReady: Bool { self.phase == .ready }
     var hasFailed = false
     var isStopping = false
     /// The time for which the runner has been awake.

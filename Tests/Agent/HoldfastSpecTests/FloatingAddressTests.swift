@@ -13,17 +13,30 @@ struct FloatingAddressTests {
     @Test("An address round-trips beside 'hosts'", arguments: ["192.0.2.10/24", "2001:db8::a/64"])
     func roundTrip(text: String) throws {
         let job = try parseJob("command: [a]\naddress: \(text)\nhosts: {require: {zone: a}}")
-        #expect(job.placement.address?.description == text)
+        #expect(job.placement.addresses.map(\.description) == [text])
         #expect(job.needsRunner && job.isStorable)
         let file = JobsFile.serialize([(try Key("k"), job)])
         #expect(try JobsFile.parse(text: file, file: "f").jobs.map(\.spec) == [job])
         #expect(try JobDocument(job).spec() == job)
     }
 
+    @Test("The order of a list does not matter, and a host needs all of its subnets")
+    func list() throws {
+        let job = try parseJob("command: [a]\naddress: ['2001:db8::a/64', 192.0.2.10/24]")
+        #expect(try parseJob("command: [a]\naddress: [192.0.2.10/24, '2001:db8::a/64']") == job)
+        #expect(try JobDocument(job).spec() == job)
+        let own = ["192.0.2.1/24", "2001:db8::1/64"].compactMap(IPPrefix.init)
+        #expect(AddressOffer(ranges: own, subnets: own).refusal(of: job.placement.addresses) == nil)
+        #expect(
+            AddressOffer(ranges: own, subnets: [own[0]]).refusal(of: job.placement.addresses) != nil
+        )
+    }
+
     @Test("Each instance of a template has its own address")
     func template() throws {
         let file = try Self.parse("a@: {command: [a], address: '192.0.2.%i/24', instances: 2}")
-        #expect(file.jobs.map(\.spec.placement.address?.host) == ["192.0.2.1", "192.0.2.2"])
+        #expect(
+            file.jobs.flatMap(\.spec.placement.addresses).map(\.host) == ["192.0.2.1", "192.0.2.2"])
     }
 
     @Test(
@@ -33,6 +46,12 @@ struct FloatingAddressTests {
             ("address: 192.0.2.255/24", "prefix length"),
             ("address: 192.0.2.1/33", "prefix length"),
             ("address: '192.0.2.%i/24'", "only a template"),
+            ("address: [192.0.2.1/24, '192.0.2.%i/24']", "only a template"),
+            ("address: []", "1 to 32 entries"), ("address: [192.0.2.1/24, 192.0.2.1/16]", "twice"),
+            (
+                "address: [192.0.2.1/24, 192.0.2.2/24]}, b: {command: [b], address: 192.0.2.2/24",
+                "already used"
+            ),
             ("address: 192.0.2.1/24, schedule: {every: 1m}", "scheduled job"),
             ("address: 192.0.2.1/24}, b: {command: [b], address: 192.0.2.1/16", "already used"),
         ])

@@ -35,13 +35,13 @@ struct AddressLeaseTests {
             environment: [], directory: "/", userID: 1, groupID: 1, supplementaryGroups: [],
             stopSignal: 15,
             stopGrace: .zero, onDeadline: .freeze, freezeLimit: nil)
-        spec.address = IPPrefix("192.0.2.15/24")
+        spec.addresses = ["192.0.2.15/24"].compactMap(IPPrefix.init)
         #expect(policy.apply(to: spec) == nil)
         policy.addressRanges = [range]
         policy = try LaunchPolicy(decoding: policy.encoded())
         #expect(policy.apply(to: spec) == spec)
         for text in ["192.0.2.16/24", "192.0.2.7/24", "c000:209::1/64"] {
-            spec.address = IPPrefix(text)
+            spec.addresses = ["192.0.2.15/24", text].compactMap(IPPrefix.init)
             #expect(policy.apply(to: spec) == nil, "\(text)")
         }
     }

@@ -29,7 +29,7 @@ struct GuardFrameTests {
     func goldenBytes() throws {
         let version = try GuardFrame.encode(GuardSamples.requests[0])[0]
         var launch = GuardSamples.launchSpec()
-        launch.address = IPPrefix("192.0.2.10/24")
+        launch.addresses = ["192.0.2.10/24"].compactMap(IPPrefix.init)
         var session = GuardSamples.session
         session.safeDuration = .seconds(5)
         let requests = GuardSamples.requests + [.launch(launch), .adopt(session)]
@@ -43,7 +43,7 @@ struct GuardFrameTests {
         try GoldenBytes.check("runner-requests", version: version, toRunner, \.bytes)
         let policy = LaunchPolicy(
             groups: [7], allowsOtherGroups: true, programRules: ExecRestrictions(),
-            addressRanges: [launch.address].compactMap(\.self))
+            addressRanges: launch.addresses)
         try GoldenBytes.check("launch-policy", version: version, [policy]) { try $0.encoded() }
     }
 

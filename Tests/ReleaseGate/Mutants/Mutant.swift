@@ -659,6 +659,28 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c16StoppingIsNotReady
     /// A shutdown stops a service at the same time as its dependents.
     case g27DependentsStopFirst
+    /// An address gets a lifetime that ends after the lease.
+    case g30LifetimeEndsWithLease
+    /// An address counts as gone although its removal has failed.
+    case g30RemovalIsConfirmed
+    /// The guard reports an exit while the host still has the address.
+    case g30ExitAwaitsRemoval
+    /// An address is announced only in its first second.
+    case g30AnnouncementsContinue
+    /// A run ends as soon as its link is down.
+    case g31ShortLossIsTolerated
+    /// A run stays on a host that has lost its link.
+    case g31LostLinkFences
+    /// A lost link counts as a failure of the job.
+    case g31LostLinkIsNoFailure
+    /// A run that has lost its link gets its whole grace period.
+    case g31FenceHasNoGrace
+    /// A frozen run resumes before its address is back.
+    case g31ThawAwaitsAddress
+    /// A run reserves only its first address.
+    case c31EveryAddressIsReserved
+    /// A run replaces another job's reservation.
+    case c31OnlyEarlierRunIsReplaced
     /// A job that has no container can report that its container was not started.
     case c30JobCannotDenyItsStart
     /// A job starts regardless of its dependencies.
@@ -731,6 +753,8 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c36FailureStopsAllSteps
     /// A deployment waits forever for a job that cannot start.
     case c36WaitHasTimeout
+    /// A deployment stops a run although no host can run the new definition.
+    case c36StopNeedsHost
     /// The revisions of a failed deployment stay confirmed.
     case c37FailureUnconfirms
     /// A rollback restores a revision that has failed.

@@ -26,6 +26,7 @@ extension MutationTest {
             (.c36DependencyIsAwaited, [.successIsTrue]),
             (.c36MinimumHealthyTime, [.successIsTrue, .stopsDoNotOverlap]),
             (.c36FailureStopsAllSteps, [.successIsTrue]),
+            (.c36StopNeedsHost, [.deploymentIsHarmless]),
             (.c36WaitHasTimeout, [.deploymentsEnd]),
             (.c37FailureUnconfirms, [.successIsTrue]),
             (.c37FallbackIsConfirmed, [.successIsTrue]),

@@ -101,7 +101,8 @@ struct MutationTest: Sendable {
     static let all: [MutationTest] =
         (Self.faultProfileTests + Self.scenarioTests + Self.stateMachineTests + Self.amnesiaTests
         + Self.clockTests + Self.entryTests + Self.tickTests + Self.lockScenarioTests
-        + Self.queueTests + Self.controllerTests + Self.deploymentTests + Self.sequenceTests
+        + Self.queueTests + Self.controllerTests + Self.deploymentTests + Self.addressTests
+        + Self.sequenceTests
         + Self.membershipTests
         + Self.stateTransferTests
         + Self.reconfigurationTests + Self.tombstoneTests + Self.recoveryTests + Self.messageTests

@@ -27,6 +27,7 @@ enum SimulationEvent: Sendable {
     case guardContinues(Int, incarnation: UInt64)
     case guardKilledByTimer(Int, incarnation: UInt64, timerID: UInt64)
     case deadGuardChecked(Int, agentIncarnation: UInt64)
+    case keeperWakes(Int, timerID: UInt64)
 
     case childEnds(Int, RunID, timerID: UInt64)
     case childFreezes(Int, RunID, timerID: UInt64)
@@ -58,7 +59,7 @@ extension SimulationEvent {
             .connects(let host, _, _), .connectionEnds(let host, _, _),
             .requestArrives(let host, _, _, _), .reportArrives(let host, _, _),
             .guardStarts(let host), .guardWakes(let host, _), .guardPollsClock(let host, _),
-            .guardContinues(let host, _), .deadGuardChecked(let host, _),
+            .guardContinues(let host, _), .deadGuardChecked(let host, _), .keeperWakes(let host, _),
             .guardKilledByTimer(let host, _, _), .childEnds(let host, _, _),
             .childFreezes(let host, _, _), .childDies(let host, _), .slewEnds(let host, _),
             .queueEvent(let host, _, _), .controllerEvent(let host, _, _),
@@ -77,7 +78,7 @@ extension SimulationEvent {
             .connects, .connectionEnds, .requestArrives, .reportArrives, .guardStarts,
             .queueEvent, .controllerEvent, .poisonTaskCrashes,
             .guardWakes, .guardPollsClock, .guardContinues, .guardKilledByTimer, .childEnds,
-            .deadGuardChecked, .runnerWakes,
+            .deadGuardChecked, .runnerWakes, .keeperWakes,
             .hostResumes, .slewEnds, .linkStops, .lockClientActs, .lockClientReconnects, .tick,
             .clientRequest, .storeCallArrives:
             false
@@ -114,7 +115,7 @@ extension SimulationEvent {
         case .childFreezes(_, let name, let timerID): .childFreezes(host, name, timerID: timerID)
         case .childDies(_, let name): .childDies(host, name)
         case .runnerWakes(_, let name, let timerID): .runnerWakes(host, name, timerID: timerID)
-        case .queueEvent, .controllerEvent, .poisonTaskCrashes: nil
+        case .queueEvent, .controllerEvent, .poisonTaskCrashes, .keeperWakes: nil
         case .slewEnds(_, let timerID): .slewEnds(host, timerID: timerID)
         case .delivered, .hostResumes, .linkStops, .lockClientActs, .lockClientReconnects, .tick,
             .clientRequest, .storeCallArrives:

@@ -56,6 +56,8 @@ package struct SimulationSettings: Sendable {
     package var hasPools = false
     /// Whether clients deploy, roll back and restart an application.
     package var hasDeployments = false
+    /// Whether jobs have floating addresses, on links that fail.
+    package var hasAddresses = false
     /// Whether the jobs are instances of one template, which need its turn to move (C32).
     package var hasTemplate = true
     /// Whether some lock holders are never killed (G29), and locks are broken (G28).

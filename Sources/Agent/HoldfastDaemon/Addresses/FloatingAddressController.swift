@@ -10,25 +10,20 @@ import HoldfastSessions
 import HoldfastSpec
 import NIOCore
 
-/// Publishes which floating addresses this host can have, and reserves a run's address before its launch.
+/// Publishes which floating addresses this host can have.
 ///
 /// Confined to the API loop.
 final class FloatingAddressController {
     private static let checkInterval = TimeAmount.milliseconds(250)
-    /// How long a launch waits for the reservation of a run that has just ended to be deleted.
-    private static let reservationTimeout = TimeAmount.seconds(2)
 
     private let node: APILoopNodeClient
     private let configuration: HostConfiguration
     private var published: [Label]?
 
-    /// Creates the controller, which the node client retains.
+    /// Creates the controller, which its timer retains.
     @discardableResult
     init(node: APILoopNodeClient, _ configuration: HostConfiguration) {
         (self.node, self.configuration) = (node, configuration)
-        node.onAddressNeeded = {
-            self.reserve($1, for: $0, until: .now() + Self.reservationTimeout)
-        }
         guard !configuration.addressRanges.isEmpty else { return }
         let this = NIOLoopBound(self, eventLoop: node.loop)
         node.loop.scheduleHousekeeping(every: Self.checkInterval) { this.value.publishLabels() }
@@ -57,51 +52,30 @@ final class FloatingAddressController {
         else { return }
         self.node.send(.labelsChanged(labels))
     }
+}
 
-    /// Binds the address to the run's holding of its key, and then continues the launch (C31).
-    private func reserve(
-        _ address: IPPrefix, for launch: PendingLaunch,
-        replacing condition: EntryCondition = .absent,
-        until deadline: NIODeadline
-    ) {
-        func fail(_ reason: String, isTransient: Bool = false) {
-            let error = LaunchPreparationError(
-                reason: "cannot have \(address): \(reason)", isTransient: isTransient)
-            self.node.launch(launch, .failure(error))
+extension APILoopNodeClient {
+    /// Continues a launch once its floating addresses are reserved (C31).
+    func reserveAddresses(for launch: PendingLaunch) {
+        func fail(_ reason: String, isTransient: Bool) {
+            self.launch(
+                launch, .failure(LaunchPreparationError(reason: reason, isTransient: isTransient)))
         }
-        guard let key = try? Key(launch.name.key), let name = try? Key(address.host) else {
-            return fail("the name is invalid")
+        let addresses = launch.spec.placement.addresses
+        for address in addresses {
+            guard let host = self.cache.member(at: address) else { continue }
+            return fail("cannot have \(address): it is the address of \(host)", isTransient: false)
         }
-        if let host = self.node.cache.member(at: address) {
-            return fail("it is the address of \(host)")
+        guard let key = try? Key(launch.name.key) else {
+            return fail("the name is invalid", isTransient: false)
         }
-        let holding = EntryBoundKeyHolding(key: key, token: launch.name.token)
-        let put = EntryPut(
-            value: Array(key.text.utf8), bindings: EntryLifetimeBindings(key: holding),
-            condition: condition,
-            at: WallClock.read())
-        self.node.request(
-            .changeEntry(EntryID(bucket: .addresses, key: name), .put(put), within: nil)
-        ) { response in
-            if case .unreadable(let register) = response {
-                return fail(APIFailure.unreadable("", register).why, isTransient: true)
+        self.controllers.submit(
+            .reserveAddresses(addresses, for: .init(key: key, token: launch.name.token))
+        ) { result in
+            guard case .addressRefused(let reason, let isTransient) = result else {
+                return self.submit(.addressReserved(launch))
             }
-            guard case .entry(let record, _) = response else {
-                return fail("the cluster did not confirm that it is free", isTransient: true)
-            }
-            let owner = record?.bindings.key
-            if owner == holding { return self.node.resume(withAddress: launch) }
-            guard .now() < deadline else {
-                return fail(owner.map { "job '\($0.key)' has it" } ?? "the run has lost its key")
-            }
-            // This run holds the key, so all earlier runs of its job have ended.
-            if let record, let owner, owner.key == key, owner.token < holding.token {
-                return self.reserve(
-                    address, for: launch, replacing: .token(record.token), until: deadline)
-            }
-            self.node.loop.assumeIsolated().scheduleTask(in: .milliseconds(20)) {
-                self.reserve(address, for: launch, until: deadline)
-            }
+            fail(reason, isTransient: isTransient)
         }
     }
 }

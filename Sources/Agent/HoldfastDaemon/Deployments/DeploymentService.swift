@@ -36,7 +36,8 @@ final class DeploymentService {
             return {}
         }
         return self.context.checkDependencies(
-            of: jobs, in: request.continues, onFailure: { completion(.failure($0)) }
+            of: jobs, in: request.continues, checksHosts: true,
+            onFailure: { completion(.failure($0)) }
         ) {
             self.node.controllers.submit(.deploy(request)) { result in
                 guard case .deployment(let result) = result else { return }

@@ -70,8 +70,6 @@ package final class APILoopNodeClient {
 
     /// Called with the previous and the new record whenever a key changes.
     var onKeyChange: [(Key, KeyRecord, KeyRecord) -> Void] = []
-    /// Called with a launch whose floating address must be reserved.
-    var onAddressNeeded: ((PendingLaunch, IPPrefix) -> Void)?
     /// Called with a launch that needs a port to listen on.
     var onPortNeeded: ((PendingLaunch) -> Void)?
     /// Called with a launch that needs this host's number from a sequence.
@@ -180,9 +178,6 @@ package final class APILoopNodeClient {
     func launch(_ launch: PendingLaunch, _ number: Result<UInt64, LaunchPreparationError>) {
         self.submit(.launch(launch, number))
     }
-
-    /// Continues a launch whose floating address is reserved.
-    func resume(withAddress launch: PendingLaunch) { self.submit(.addressReserved(launch)) }
 
     /// Continues a launch whose port has been assigned.
     func resume(with launch: PendingLaunch) { self.submit(.resumeLaunch(launch)) }
@@ -409,7 +404,7 @@ package final class APILoopNodeClient {
         case .controlled(let request, let result): self.onControlResult?(request, result)
         case .watchProcess(let process): self.onWatchProcess?(process)
         case .readZone(let name): self.readZone(name)
-        case .addressNeeded(let launch, let address): self.onAddressNeeded?(launch, address)
+        case .addressNeeded(let launch): self.reserveAddresses(for: launch)
         case .portNeeded(let launch): self.onPortNeeded?(launch)
         case .numberNeeded(let launch, let number): self.onNumberNeeded?(launch, number)
         }

@@ -100,7 +100,7 @@ package indirect enum NodeNotification: Sendable {
     /// A launch needs a TCP port for its process to listen on.
     case portNeeded(PendingLaunch)
     /// A launch waits for the reservation of its floating address.
-    case addressNeeded(PendingLaunch, IPPrefix)
+    case addressNeeded(PendingLaunch)
     /// A launch needs this host's number from a sequence.
     case numberNeeded(PendingLaunch, HostSequenceNumberSetting)
 }

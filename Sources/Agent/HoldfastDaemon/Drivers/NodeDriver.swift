@@ -391,8 +391,8 @@ package final class NodeDriver {
             self.launchSpecBuilder.prefetchAccount(user: user, group: group, mayReuse: mayReuse)
         case .launch(let name, let epoch, let spec):
             let launch = PendingLaunch(name: name, epoch: epoch, spec: spec)
-            guard let address = spec.placement.address else { return self.assignPorts(to: launch) }
-            self.notify(.addressNeeded(launch, address))
+            guard !spec.placement.addresses.isEmpty else { return self.assignPorts(to: launch) }
+            self.notify(.addressNeeded(launch))
         case .respond(let id, let response): self.notify(.response(id, response))
         case .watchProcess(let process): self.notify(.watchProcess(process))
         case .membersChanged(let members): self.updateMembers(members)

@@ -12,16 +12,19 @@ extension APIServiceContext {
     /// Calls `body` if the dependencies of `jobs` exist and form no cycle, and otherwise `onFailure`.
     ///
     /// The other jobs that they reach are read from a quorum, because the cache may be incomplete.
-    /// It also fails if it would stop a run that could not start again. The jobs that earlier batches of
-    /// `deployment` have staged count with their new definitions.
+    /// It also fails if it would stop a run that could not start again, which with `checksHosts` includes that
+    /// no host is eligible. The jobs that earlier batches of `deployment` have staged count with their new definitions.
     ///
     /// - Returns: A function that cancels the check, or the work that `body` has started.
     func checkDependencies(
-        of jobs: [(Key, JobSpec)], in deployment: UInt64? = nil,
+        of jobs: [(Key, JobSpec)], in deployment: UInt64? = nil, checksHosts: Bool = false,
         onFailure: @escaping (APIFailure) -> Void,
         then body: @escaping () -> Cancellation
     ) -> Cancellation {
-        guard jobs.contains(where: { !$0.1.dependencies.isEmpty }) else { return body() }
+        let restricted = checksHosts ? jobs.filter { !$1.placement.isUnrestricted } : []
+        guard !restricted.isEmpty || jobs.contains(where: { !$0.1.dependencies.isEmpty }) else {
+            return body()
+        }
         var graph = DependencyGraph(jobs)
         var (isCancelled, cancelBody) = (false, Cancellation?.none)
         func advance() {
@@ -29,10 +32,22 @@ extension APIServiceContext {
             let keys = Array(graph.unresolvedKeys.prefix(Self.dependencyReadConcurrency))
             guard !keys.isEmpty else {
                 if let problem = graph.problems.first { return onFailure(APIFailure(problem)) }
-                return self.requireCompleteCache("cannot check the dependencies", onFailure) {
+                return self.requireCompleteCache(
+                    "cannot check whether the jobs could start", onFailure
+                ) {
                     guard !isCancelled else { return }
                     if let failure = self.interruptionFailure(jobs, in: deployment) {
                         return onFailure(failure)
+                    }
+                    for (key, spec) in restricted
+                    where self.node.cache.keys[key]?.record.job?.spec.isInterrupted(by: spec)
+                        == true
+                    {
+                        if let failure = self.placementFailure(
+                            "cannot apply job '\(key)'", key, spec)
+                        {
+                            return onFailure(failure)
+                        }
                     }
                     cancelBody = body()
                 }
@@ -68,7 +83,19 @@ extension APIServiceContext {
         else { return nil }
         return cache.restartObstacles(of: key, job.spec).first.map {
             APIFailure("cannot restart '\(key)'", $0)
-        }
+        } ?? self.placementFailure("cannot restart '\(key)'", key, job.spec)
+    }
+
+    private func placementFailure(_ summary: @autoclosure () -> String, _ key: Key, _ spec: JobSpec)
+        -> APIFailure?
+    {
+        guard let record = self.node.cache.keys[key]?.record,
+            let obstacle = self.node.cache.placementObstacle(replacing: record, by: spec)
+        else { return nil }
+        return APIFailure(
+            status: 409, summary: summary(),
+            why: "it would stop and could not start again, because \(obstacle)",
+            next: "compare the job with 'holdfast hosts'; nothing was changed", exit: .badData)
     }
 
     /// Returns an error if applying `jobs` would stop a run that could not start again.

@@ -81,7 +81,8 @@ extension JobService {
             throw Self.moveError(
                 key, why: "no other available host matches the job",
                 next: "check 'holdfast hosts', and 'hosts.require' "
-                    + (record.job?.spec.placement.address == nil ? "" : "and 'address' ")
+                    + (record.job?.spec.placement.addresses.isEmpty != false
+                        ? "" : "and 'address' ")
                     + "in the job's definition")
         }
         if order.contains(host) { return host }
@@ -99,7 +100,7 @@ extension JobService {
                 ("\(host) is down or unreachable", "check 'holdfast hosts'")
             } else {
                 (
-                    record.job?.spec.placement.address.flatMap {
+                    (record.job?.spec.placement.addresses).flatMap {
                         AddressOffer(available.first { $0.host == host }?.labels ?? []).refusal(
                             of: $0)
                     }.map { "on \(host), \($0)" }

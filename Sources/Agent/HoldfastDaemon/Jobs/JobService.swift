@@ -397,7 +397,10 @@ final class JobService {
                 key, .restart, "restart", wait: wait, until: Self.hasStarted, auditor, completion)
         }
         let cached = self.node.cache.keys[key]?.record.job?.spec
-        guard !self.node.isCacheComplete || cached?.dependencies.isEmpty == false else {
+        guard
+            !self.node.isCacheComplete || cached?.dependencies.isEmpty == false
+                || cached?.placement.isUnrestricted == false
+        else {
             return restart()
         }
         var (isCancelled, cancel) = (false, Cancellation?.none)

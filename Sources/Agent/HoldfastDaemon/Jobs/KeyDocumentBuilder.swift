@@ -54,7 +54,9 @@ struct KeyDocumentBuilder {
         if case .launchFailed(let step, let number)? = record.lastOutcome?.termination {
             document.last?.message = Self.reason(step, number, of: record)
         }
-        document.address = record.job?.spec.placement.address?.description
+        if let addresses = record.job?.spec.placement.addresses, !addresses.isEmpty {
+            document.address = addresses.map(\.description)
+        }
         if let port = record.job?.spec.port {
             document.port = port.name
             let pairs = port.extraPorts.map { ($0.name, Int($0.listen)) }

@@ -180,10 +180,9 @@ package final class LaunchSpecBuilder {
                 order.attributes[attribute.number] = value
             }
             order.programRules = permission.programRules
-            order.address = spec.placement.address
-            if let address = order.address,
-                !policy.addressRanges.contains(where: { $0.contains(address) })
-            {
+            order.addresses = spec.placement.addresses
+            for address in order.addresses
+            where !policy.addressRanges.contains(where: { $0.contains(address) }) {
                 throw LaunchPreparationError(
                     reason: "'allow.addresses' does not include \(address.host)")
             }
@@ -276,6 +275,10 @@ package final class LaunchSpecBuilder {
         if let number {
             holdfastVariables.append(
                 EnvironmentVariable(name: "HOLDFAST_NUMBER", value: "\(number)"))
+        }
+        if !spec.placement.addresses.isEmpty {
+            let list = spec.placement.addresses.map(\.host).joined(separator: " ")
+            holdfastVariables.append(EnvironmentVariable(name: "HOLDFAST_IPS", value: list))
         }
         // The runner needs all standard variables, because some processes do not get the job's.
         let defaults = spec.needsRunner ? exchange(&variables, with: []) : []

@@ -47,13 +47,14 @@ struct PrerequisiteSurvey: Sendable {
         var needs: [Set<Prerequisite>] = []
         for (number, (key, job)) in jobs.enumerated() {
             var placement = Placement(require: job.placement.require)
-            if let address = job.placement.address,
+            if !job.placement.addresses.isEmpty,
                 self.addressFindings.count < Self.maxProblemCount
             {
                 let matching = hosts.filter { PlacementOrder.isEligible($0, placement) }
-                self.addressFindings += Self.findings(for: address, of: key, on: matching)
+                self.addressFindings += Self.findings(
+                    for: job.placement.addresses, of: key, on: matching)
             }
-            placement.address = job.placement.address
+            placement.addresses = job.placement.addresses
             let index = indices[placement] ?? needs.count
             if index == needs.count {
                 indices[placement] = index
@@ -80,11 +81,11 @@ struct PrerequisiteSurvey: Sendable {
     }
 
     private static func findings(
-        for address: IPPrefix, of key: Key, on hosts: [PlacementOrder.Candidate]
+        for addresses: [IPPrefix], of key: Key, on hosts: [PlacementOrder.Candidate]
     )
         -> [MissingPrerequisite]
     {
-        Dictionary(grouping: hosts) { AddressOffer($0.labels).refusal(of: address) }.compactMap {
+        Dictionary(grouping: hosts) { AddressOffer($0.labels).refusal(of: addresses) }.compactMap {
             cause, hosts in
             guard let cause else { return nil }
             let names = hosts.map(\.host.text).sorted()

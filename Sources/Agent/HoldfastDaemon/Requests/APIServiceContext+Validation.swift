@@ -22,7 +22,7 @@ extension APIServiceContext {
                     next: "choose another job name; nothing was changed", exit: .badData)
             }
         }
-        guard jobs.contains(where: { $1.port != nil || $1.placement.address != nil }) else {
+        guard jobs.contains(where: { $1.port != nil || !$1.placement.addresses.isEmpty }) else {
             return self.sequenceKindConflict(in: jobs)
         }
         // What an open deployment has staged is as good as taken.
@@ -40,14 +40,16 @@ extension APIServiceContext {
     private func addressConflict(of jobs: [(Key, JobSpec)], _ staged: [(Key, JobSpec)])
         -> APIFailure?
     {
-        let wanted = jobs.compactMap { key, job in job.placement.address.map { (key, $0) } }
+        let wanted = jobs.flatMap { key, job in job.placement.addresses.map { (key, $0) } }
         guard !wanted.isEmpty else { return nil }
         let (cache, keys) = (self.node.cache, Set(jobs.map(\.0)))
         var owners = Dictionary(
-            cache.addresses.filter { !keys.contains($0.key) }.map { ($1.bytes, $0) }
+            cache.addresses.filter { !keys.contains($0.key) }.flatMap { key, list in
+                list.map { ($0.bytes, key) }
+            }
         ) { $1 }
         for (key, job) in staged {
-            if let address = job.placement.address { owners[address.bytes] = key }
+            for address in job.placement.addresses { owners[address.bytes] = key }
         }
         for (key, address) in wanted {
             var (why, next) = ("", "choose another address")
@@ -61,8 +63,9 @@ extension APIServiceContext {
                 why = "\(address.host) is the address of \(host)"
             } else if let other = owners.updateValue(key, forKey: address.bytes) {
                 why = "job '\(other)' already uses \(address.host)"
+                next += ", or first delete the other job"
             } else if owners.count > Limits.addressCount {
-                why = "at most \(Limits.addressCount) jobs can have an address"
+                why = "all jobs together can have at most \(Limits.addressCount) addresses"
                 next = "reach the other jobs through 'port'"
             } else {
                 continue

@@ -174,7 +174,7 @@ extension DashboardPage {
             ("Next attempt", job.nextAttemptSeconds.map { "in \(Self.age($0))" }),
             ("Last run", last ?? (job.host == nil ? "none" : nil)),
             ("Restarts", details.timer == nil ? "\(job.restarts)" : nil), ("Port", job.portsText),
-            ("Address", job.address),
+            ("Address", job.address?.joined(separator: ", ")),
             ("Revision", job.revision.map { "\($0)" }), ("Set", job.set),
             ("Waiting for", job.waitingFor?.joined(separator: ", ")),
         ])

@@ -12,18 +12,34 @@ extension JobFieldCodec {
     static var address: Self {
         Self(
             read: { node, job, diagnostics in
-                guard let text = diagnostics.parseString(node, of: "address") else { return }
-                // Each instance of a template is checked by itself.
-                guard !text.value.contains("%i") else { return }
-                guard let address = IPPrefix(text.value), address.isHostAddress else {
+                let items = if case .sequence(let items) = node.content { items } else { [node] }
+                guard (1...Limits.jobAddressCount).contains(items.count) else {
                     return diagnostics.report(
-                        text.position,
-                        "'address' must be the IP address of a host with the prefix length of its "
-                            + "subnet, such as 192.0.2.10/24, not \(quoted(text.value))")
+                        node.position, "'address' must have 1 to \(Limits.jobAddressCount) entries")
                 }
-                job.spec.placement.address = address
+                let texts = items.compactMap { diagnostics.parseString($0, of: "address") }
+                // Each instance of a template is checked by itself.
+                guard !texts.contains(where: { $0.value.contains("%i") }) else { return }
+                var addresses: [IPPrefix] = []
+                for text in texts {
+                    guard let address = IPPrefix(text.value), address.isHostAddress else {
+                        return diagnostics.report(
+                            text.position,
+                            "'address' must be the IP address of a host with the prefix length of its "
+                                + "subnet, such as 192.0.2.10/24, not \(quoted(text.value))")
+                    }
+                    guard !addresses.contains(where: { $0.bytes == address.bytes }) else {
+                        return diagnostics.report(
+                            text.position, "'address' has \(address.host) twice")
+                    }
+                    addresses.append(address)
+                }
+                job.spec.placement.addresses = addresses.sorted()
             },
-            write: { spec, _ in spec.placement.address.map { .string("\($0)") } },
+            write: { spec, _ in
+                spec.placement.addresses.isEmpty
+                    ? nil : .list(spec.placement.addresses.map { .string("\($0)") })
+            },
             expandsInstance: true)
     }
 

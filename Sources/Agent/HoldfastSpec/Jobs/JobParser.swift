@@ -89,7 +89,7 @@ struct JobParser {
         }
         if let field = self.fieldPositions[.address], self.spec.schedule != nil {
             diagnostics.report(field, "a scheduled job cannot have 'address'")
-        } else if let field = self.fieldPositions[.address], self.spec.placement.address == nil,
+        } else if let field = self.fieldPositions[.address], self.spec.placement.addresses.isEmpty,
             self.isValid
         {
             diagnostics.report(field, "only a template can have '%i' in its 'address'")

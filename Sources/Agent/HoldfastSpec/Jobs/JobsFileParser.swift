@@ -223,9 +223,10 @@ struct JobsFileParser {
             diagnostics.report(block.position, reason)
         }
         self.checkPort(of: block.key, job, &diagnostics)
-        if let address = spec.placement.address,
-            let other = self.addresses.updateValue(block.key, forKey: address.bytes)
-        {
+        for address in spec.placement.addresses {
+            guard let other = self.addresses.updateValue(block.key, forKey: address.bytes) else {
+                continue
+            }
             diagnostics.report(
                 job.fieldPositions[.address] ?? block.position,
                 "\(address.host) is already used by the job \(quoted(other.text))")

@@ -219,8 +219,8 @@ public struct KeyDocument: Codable, Sendable {
     public var port: String?
     /// The other TCP ports that every host proxies to the job, by name.
     public var extraPorts: [String: Int]?
-    /// The floating IP address in the job's definition, with its prefix length.
-    public var address: String?
+    /// The floating IP addresses in the job's definition, each with its prefix length.
+    public var address: [String]?
     /// Whether the run has become ready.
     ///
     /// It is present if `pid` is the process of a job.

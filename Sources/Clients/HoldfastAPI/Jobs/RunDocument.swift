@@ -44,7 +44,7 @@ public struct RunDocument: Codable, Hashable, Sendable {
         case daemonDied = "daemon-died"
         /// The client of an attached run disconnected and did not come back.
         case clientLost = "client-lost"
-        /// The run's host could not have, or keep, the job's floating address.
+        /// The run's host was refused a floating address of the job, for example by another machine.
         case addressLost = "address-lost"
         /// The run's host lost the quorum.
         case quorumLost = "quorum-lost"

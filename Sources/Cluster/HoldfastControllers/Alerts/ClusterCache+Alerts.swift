@@ -13,7 +13,10 @@ extension ClusterCache {
         .filter { PlacementOrder.isEligible($0, placement) }.map(\.host.text)
         guard let first = drained.first else {
             return "no available host matches"
-                + (placement.address.map { " the job and its address \($0)" } ?? "")
+                + (placement.addresses.isEmpty
+                    ? ""
+                    : " the job and its address "
+                        + placement.addresses.map(\.description).joined(separator: ", "))
         }
         return drained.count == 1
             ? "the only matching host that is up, \(first), is drained"

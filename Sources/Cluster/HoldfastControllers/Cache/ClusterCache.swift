@@ -30,8 +30,8 @@ package struct ClusterCache: Sendable {
     package private(set) var numberedKeys: Set<Key> = []
     /// The published port of each job that has one.
     package private(set) var ports: [Key: PublishedPort] = [:]
-    /// The floating address of each job that has one.
-    package private(set) var addresses: [Key: IPPrefix] = [:]
+    /// The floating addresses of each job that has any.
+    package private(set) var addresses: [Key: [IPPrefix]] = [:]
     /// The keys that are declared as queues.
     package private(set) var queueKeys: Set<Key> = []
     /// The task index of each queue that has tasks, even if the queue is no longer declared.
@@ -90,7 +90,8 @@ package struct ClusterCache: Sendable {
             guard cached?.record.job != now.record.job else { return }
             let spec = now.record.job?.spec
             self.ports[key] = spec.flatMap { PublishedPort(of: $0) }
-            self.addresses[key] = spec?.placement.address
+            self.addresses[key] =
+                spec?.placement.addresses.isEmpty == false ? spec?.placement.addresses : nil
             if spec?.number == nil {
                 self.numberedKeys.remove(key)
             } else {

@@ -91,6 +91,8 @@ extension DeploymentScan {
             if job.phase == .waiting {
                 if isHalted || hasFailedSibling {
                     self.judge(job, .blocked, "\(failures[0].key) has failed")
+                } else if let obstacle = self.placementObstacle(to: job) {
+                    self.judge(job, .blocked, obstacle)
                 } else if job.record.isServing {
                     self.waitsFor = self.waitsFor ?? "the other instances, before \(job.key) stops"
                 } else {
@@ -102,7 +104,9 @@ extension DeploymentScan {
             if job.change != .keep {
                 let (isHeld, unfinished) = self.obstacles(to: job)
                 for key in unfinished { awaited[key, default: []].append(job) }
-                guard !isHeld, unfinished.isEmpty, !self.awaitsMigration(job, row) else { continue }
+                guard !isHeld, unfinished.isEmpty, !self.awaitsMigration(job, row),
+                    !self.awaitsHost(job, row)
+                else { continue }
             }
             guard job.mark.isInstance, job.record.isServing, job.record.isInterruptedByMark else {
                 self.promote(job)

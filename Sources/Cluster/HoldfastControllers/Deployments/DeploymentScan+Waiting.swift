@@ -138,6 +138,25 @@ extension DeploymentScan {
         return true
     }
 
+    /// Returns whether the job's change must wait, because it would stop a run that no host could replace.
+    mutating func awaitsHost(_ job: Job, _ row: Deployment) -> Bool {
+        guard let obstacle = self.placementObstacle(to: job) else { return false }
+        if self.hasExpired(job.key, job.record, .none, row) {
+            self.judge(job, .blocked, obstacle)
+        } else {
+            self.wait("a host for \(job.key) (\(obstacle))")
+        }
+        return true
+    }
+
+    func placementObstacle(to job: Job) -> String? {
+        // mutant c36StopNeedsHost: return nil
+        guard job.record.holder != nil, job.record.isInterruptedByMark,
+            let spec = job.mark.target?.spec ?? job.record.job?.spec
+        else { return nil }
+        return self.cache.placementObstacle(replacing: job.record, by: spec)
+    }
+
     private func job(_ key: Key) -> Job? {
         guard let record = self.cache.keys[key]?.record, let mark = record.mark,
             mark.number == self.number

@@ -21,6 +21,18 @@ extension ClusterCache {
         }
     }
 
+    /// Returns why no host could start a job under `spec` after its present run has stopped (C36).
+    ///
+    /// - Returns: `nil` if a host could, or if the job does not run.
+    package func placementObstacle(replacing record: KeyRecord, by spec: JobSpec) -> String? {
+        guard !spec.placement.isUnrestricted, let holder = record.holder,
+            !self.isClosed(holder.session)
+        else { return nil }
+        // A service that has run before also returns to a drained host (C9).
+        return PlacementOrder.obstacle(
+            to: spec.placement, among: self.servers { session, _ in session.isOpen })
+    }
+
     /// Returns how long the present run has been ready, or `nil` if it is not or its host is unreachable.
     func readyTime(of key: Key, _ record: KeyRecord, at now: EventTime) -> Duration? {
         guard record.isServing, let holder = record.holder, self.isAlive(holder.session, at: now)

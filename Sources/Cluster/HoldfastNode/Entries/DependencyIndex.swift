@@ -26,8 +26,8 @@ struct DependencyIndex: Sendable {
             to: Set(after.job?.spec.dependencies ?? []), in: &self.dependentsByKey)
         if let before { self.services.add(key, before, -1) }
         self.services.add(key, after, 1)
-        if before?.job?.spec.placement.address != nil { self.addressJobs.remove(key) }
-        if after.job?.spec.placement.address != nil { self.addressJobs.insert(key) }
+        if before?.job?.spec.placement.addresses.isEmpty == false { self.addressJobs.remove(key) }
+        if after.job?.spec.placement.addresses.isEmpty == false { self.addressJobs.insert(key) }
     }
 
     mutating func remove(_ key: Key, _ record: KeyRecord?) {

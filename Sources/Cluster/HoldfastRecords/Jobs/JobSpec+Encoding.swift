@@ -99,7 +99,9 @@ extension JobSpec {
         .init(
             46, .tag, default: Placement.Spread.none, get: { $0.placement.spread },
             set: { $0.placement.spread = $1 }),
-        .init(47, .prefix, get: { $0.placement.address }, set: { $0.placement.address = $1 }),
+        .init(
+            47, .addresses, default: [], get: { $0.placement.addresses },
+            set: { $0.placement.addresses = $1 }),
     ]
 }
 

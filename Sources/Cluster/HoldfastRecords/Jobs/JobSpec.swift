@@ -70,7 +70,7 @@ package struct JobSpec: Hashable, Sendable {
     package var needsRunner: Bool {
         if case .command = self.reload { return true }
         return self.storedPlan != nil || self.port != nil || self.container != nil || self.isDaemon
-            || self.placement.address != nil
+            || !self.placement.addresses.isEmpty
     }
 
     /// Whether the job is a service whose command may exit and leave a daemon running.
@@ -163,11 +163,11 @@ package struct Placement: Hashable, Sendable {
     package var require: [Label]
     package var prefer: [Label]
     package var spread: Spread
-    /// The job's floating address, which only some hosts can have (G30).
-    package var address: IPPrefix?
+    /// The job's floating addresses in ascending order, which only some hosts can have (G30).
+    package var addresses: [IPPrefix] = []
 
     /// Whether every host is eligible.
-    package var isUnrestricted: Bool { self.require.isEmpty && self.address == nil }
+    package var isUnrestricted: Bool { self.require.isEmpty && self.addresses.isEmpty }
 
     package init(require: [Label] = [], prefer: [Label] = [], spread: Spread = .none) {
         self.spread = spread

@@ -308,7 +308,7 @@ package struct RunOutcome: Hashable, Sendable {
         case spontaneous = 1
         /// A user stopped, restarted, updated or deleted the job.
         case stopped = 2
-        /// The run's host lost quorum.
+        /// The run's host lost quorum or, if the details have a message, the link of a floating address (G31).
         case fenced = 3
         case outOfMemory = 4
         /// The run's host was shutting down.
@@ -328,7 +328,7 @@ package struct RunOutcome: Hashable, Sendable {
         case idle = 12
         /// The client of an attached run disconnected and did not come back.
         case clientLost = 13
-        /// The host could not have, or keep, the run's floating address (G30).
+        /// The host was refused a floating address of the run, for example by another machine (G30).
         case addressLost = 14
     }
 

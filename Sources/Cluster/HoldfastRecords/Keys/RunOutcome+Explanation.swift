@@ -30,7 +30,7 @@ extension RunOutcome.Cause {
         switch self {
         case .spontaneous: return nil
         case .fenced where termination == .lost || termination == .neverStarted: return nil
-        case .fenced: name = "host lost quorum"
+        case .fenced: name = details.message == nil ? "host lost quorum" : "host lost its link"
         case .stopped: name = "stopped on request"
         case .moved: name = "moved to another host"
         case .idle: name = "idle timeout"

@@ -40,8 +40,12 @@ package struct AddressOffer: Hashable, Sendable {
         self.subnets.contains { $0.bytes == address.bytes }
     }
 
-    /// Returns why the host cannot have an address, or `nil` if it can.
-    package func refusal(of address: IPPrefix) -> String? {
+    /// Returns why the host cannot have all of these addresses, or `nil` if it can.
+    package func refusal(of addresses: [IPPrefix]) -> String? {
+        addresses.lazy.compactMap(self.refusal(ofOne:)).first
+    }
+
+    private func refusal(ofOne address: IPPrefix) -> String? {
         guard self.ranges.contains(where: { $0.contains(address) }) else {
             return "'allow.addresses' does not include \(address.host)"
         }

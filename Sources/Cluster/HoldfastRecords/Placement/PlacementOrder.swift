@@ -136,7 +136,23 @@ package enum PlacementOrder {
     /// Returns whether the candidate has all the labels that a job requires, and can have its address.
     package static func isEligible(_ candidate: Candidate, _ placement: Placement) -> Bool {
         placement.require.allSatisfy { Self.hasLabel(candidate, $0) }
-            && placement.address.flatMap { AddressOffer(candidate.labels).refusal(of: $0) } == nil
+            && (placement.addresses.isEmpty
+                || AddressOffer(candidate.labels).refusal(of: placement.addresses) == nil)
+    }
+
+    /// Returns why none of the hosts that are up is eligible for a job, or `nil` if one is.
+    package static func obstacle(to placement: Placement, among hosts: [Candidate]) -> String? {
+        guard !placement.isUnrestricted, !hosts.contains(where: { Self.isEligible($0, placement) })
+        else { return nil }
+        let matching = hosts.filter { Self.isEligible($0, Placement(require: placement.require)) }
+        guard let first = matching.first,
+            let refusal = AddressOffer(first.labels).refusal(of: placement.addresses)
+        else {
+            let labels = placement.require.map { "\($0.name)=\($0.value)" }.joined(separator: ", ")
+            return "no host that is up and runs jobs matches"
+                + (labels.isEmpty ? "" : " 'hosts.require' (\(labels))")
+        }
+        return "no host that is up can have its 'address' (on \(first.host), \(refusal))"
     }
 
     /// Returns whether drained hosts take work, because the others that could do it are down (C9).

@@ -52,6 +52,7 @@ struct DiffCommand: ParsableCommand {
         }
         Output.notes(file.localWarnings)
         let plan = try JobRemovalPlan(inputs, prunes: self.sources.prune, file, among: keys)
+        let hosts = file.jobs.allSatisfy(\.spec.placement.isUnrestricted) ? [] : try self.servers()
         var (changed, restarts) = (0, 0)
         for job in file.jobs {
             let document = current[ByteEqualString(job.key.text)]
@@ -69,6 +70,12 @@ struct DiffCommand: ParsableCommand {
             let isRestarted = document?.isRestarted(from: old, to: job.spec) == true
             restarts += isRestarted ? 1 : 0
             Self.printDifference(job.key, difference, isNew: document?.job == nil, isRestarted)
+            if let obstacle = PlacementOrder.obstacle(to: job.spec.placement, among: hosts) {
+                let effect =
+                    isRestarted
+                    ? "'apply' would refuse to stop '\(job.key)'" : "'\(job.key)' could not start"
+                Output.error(TerminalSanitizer.sanitize("warning: \(effect), because \(obstacle)"))
+            }
             if case .command = job.spec.reload, old?.needsRunner == false, !isRestarted,
                 document?.host != nil
             {
@@ -90,6 +97,13 @@ struct DiffCommand: ParsableCommand {
         guard !summary.isEmpty else { return Output.error("holdfast: nothing would change") }
         Output.error("holdfast: " + summary.joined(separator: ", "))
         throw ExitCode(Self.hasChangesExitCode)
+    }
+
+    /// Returns the hosts that are up and run jobs.
+    private func servers() throws -> [PlacementOrder.Candidate] {
+        try self.connection.client().send(EndpointRequest(.listHosts)).hosts
+            .filter { $0.state != .down && $0.state != .removed && $0.isWitness != true }
+            .map { .init(host: try HostName($0.host), labels: $0.labels.map(Label.init)) }
     }
 
     private static func printDifference(

@@ -303,7 +303,9 @@ final class Drill {
             self.downSince = nil
             // A run does not start before its host has the address.
             if step.message == nil {
-                step.message = document.address.map { "has the address \($0)" }
+                step.message = document.address.map {
+                    "has the address " + $0.joined(separator: ", ")
+                }
             }
             return self.hold(&step, run: document.token ?? 0)
         }

@@ -82,13 +82,14 @@ struct DrillPlan {
             guard host.isWitness != true, PlacementOrder.isEligible(candidate, placement) else {
                 continue
             }
-            if isUp, host.host != self.origin, let address = self.spec.placement.address,
-                let refusal = AddressOffer(candidate.labels).refusal(of: address)
+            if isUp, host.host != self.origin,
+                let refusal = AddressOffer(candidate.labels).refusal(
+                    of: self.spec.placement.addresses)
             {
                 self.skippedHosts.append((host.host, "not eligible: \(refusal)"))
             } else if host.host == self.origin {
-                if let address = self.spec.placement.address,
-                    let refusal = AddressOffer(candidate.labels).refusal(of: address)
+                if let refusal = AddressOffer(candidate.labels).refusal(
+                    of: self.spec.placement.addresses)
                 {
                     throw CommandFailure(
                         summary: "cannot rehearse the failover of '\(document.key)'",

@@ -155,7 +155,7 @@ struct PsCommand: ParsableCommand {
         if let delay = key.nextAttemptSeconds {
             notes.append("next attempt in \(Formatting.duration(delay))")
         }
-        if let address = key.address { notes.append("address \(address)") }
+        if let address = key.address { notes.append("address " + address.joined(separator: " ")) }
         if let ports = key.portsText { notes.append("port \(ports)") }
         notes += [key.statusText, key.description, key.deployment?.text].compactMap(\.self)
         return notes.joined(separator: "; ")

@@ -784,7 +784,8 @@ int holdfast_open_neighbor_socket(uint8_t size);
  */
 int holdfast_send_to_neighbors(int fd, const struct holdfast_address *address, bool is_probe);
 /*
- * Reads one packet. If that answers a probe, stores the `size` bytes of the address and returns 1.
+ * Reads one packet. If that answers a probe, stores the `size` bytes of the address and returns
+ * the index of the interface on whose link it was sent.
  * Returns 0 for another packet, and -EAGAIN if there is none.
  */
 int holdfast_receive_from_neighbor(int fd, uint8_t size, uint8_t *address);

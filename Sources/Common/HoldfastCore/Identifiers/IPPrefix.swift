@@ -1,7 +1,7 @@
 /// An IPv4 or IPv6 address with a prefix length, such as `192.0.2.10/24` (RFC 4632).
 ///
 /// It stands for an address in its subnet, or for the range of all addresses with that prefix.
-package struct IPPrefix: Hashable, Sendable, CustomStringConvertible {
+package struct IPPrefix: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The address in network byte order: 4 bytes for IPv4, and 16 for IPv6.
     package let bytes: [UInt8]
     /// The length of the prefix, in bits.
@@ -93,6 +93,15 @@ package struct IPPrefix: Hashable, Sendable, CustomStringConvertible {
             }
     }
 
+    /// Orders IPv4 before IPv6, and then by address.
+    package static func < (left: Self, right: Self) -> Bool {
+        guard left.bytes.count == right.bytes.count else {
+            return left.bytes.count < right.bytes.count
+        }
+        return left.bytes == right.bytes
+            ? left.length < right.length : left.bytes.lexicographicallyPrecedes(right.bytes)
+    }
+
     private func mask(_ index: Int) -> UInt8 { ~(0xFF >> max(0, self.length - index * 8)) }
 }
 
@@ -108,7 +117,16 @@ extension ByteCodec<IPPrefix> {
     }
 }
 
+extension ByteCodec<[IPPrefix]> {
+    /// The floating addresses of one job.
+    package static let addresses = Self.list(of: .prefix, limit: Limits.jobAddressCount)
+}
+
 extension Limits {
+    /// The maximum number of floating addresses of all jobs, which bounds the work of placement and of the guard.
+    package static let addressCount = 256
+    /// The maximum number of floating addresses of one job.
+    package static let jobAddressCount = 32
     /// The maximum number of ranges in `allow.addresses`, and of the subnets that they overlap.
     package static let addressRangeCount = 32
     /// The shortest lease duration that leaves room for the lifetime of a floating address (G30).

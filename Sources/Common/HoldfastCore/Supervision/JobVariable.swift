@@ -10,7 +10,7 @@ package enum JobVariable {
     /// The variables of jobs, ticks and tasks, which a job cannot override.
     package static let reserved = [
         "HOLDFAST_KEY", "HOLDFAST_TOKEN", "HOLDFAST_HOST", "HOLDFAST_TICK",
-        "HOLDFAST_ATTEMPT", "HOLDFAST_NUMBER", "HOLDFAST_QUEUE", "HOLDFAST_TASK",
+        "HOLDFAST_ATTEMPT", "HOLDFAST_NUMBER", "HOLDFAST_QUEUE", "HOLDFAST_TASK", "HOLDFAST_IPS",
     ]
 
     /// Returns whether an entry, given as `NAME=value`, has a name that the agent sets.

@@ -34,20 +34,38 @@ package struct Capabilities: Equatable, Sendable {
     /// - Parameter kept: The capabilities to keep effective, such as `CAP_KILL`.
     /// - Throws: `SystemCallFailure` if capget(2) or capset(2) fails.
     package static func setEffective(only kept: [Int32]) throws(SystemCallFailure) {
+        try Self.restrict([CAP_EFFECTIVE], to: kept)
+    }
+
+    /// Gives up all capabilities but the given ones, so that neither this process nor a program that it executes regains any.
+    ///
+    /// - Throws: `SystemCallFailure` if capget(2), capset(2) or prctl(2) fails.
+    package static func dropPermanently(keeping kept: [Int32]) throws(SystemCallFailure) {
+        // Without CAP_SETPCAP the bounding set stays, and PR_SET_NO_NEW_PRIVS (38) alone prevents a gain.
+        try Self.setEffective(only: [CAP_SETPCAP])
+        for capability in 0..<Int32(cap_max_bits()) where !kept.contains(capability) {
+            cap_drop_bound(capability)
+        }
+        guard cap_prctlw(38, 1, 0, 0, 0, 0) == 0 else {
+            throw SystemCallFailure(call: "prctl", errorNumber: errno)
+        }
+        try Self.restrict([CAP_EFFECTIVE, CAP_PERMITTED], to: kept)
+    }
+
+    private static func restrict(_ sets: [cap_flag_t], to kept: [Int32]) throws(SystemCallFailure) {
         guard let current = cap_get_proc() else {
             throw SystemCallFailure(call: "capget", errorNumber: errno)
         }
         defer { cap_free(UnsafeMutableRawPointer(current)) }
-        cap_clear_flag(current, CAP_EFFECTIVE)
-        for capability in kept {
+        // A capability that is not permitted cannot be made effective.
+        let permitted = kept.filter { capability in
             var state = CAP_CLEAR
-            // A capability that is not permitted cannot be made effective.
-            guard cap_get_flag(current, capability, CAP_PERMITTED, &state) == 0, state == CAP_SET
-            else {
-                continue
-            }
-            var value = capability
-            cap_set_flag(current, CAP_EFFECTIVE, 1, &value, CAP_SET)
+            return cap_get_flag(current, capability, CAP_PERMITTED, &state) == 0 && state == CAP_SET
+        }
+        if sets.contains(CAP_PERMITTED) { cap_clear(current) }
+        for set in sets {
+            cap_clear_flag(current, set)
+            cap_set_flag(current, set, Int32(permitted.count), permitted, CAP_SET)
         }
         guard cap_set_proc(current) == 0 else {
             throw SystemCallFailure(call: "capset", errorNumber: errno)

@@ -41,6 +41,18 @@ package struct InterfaceAddress: Sendable {
         throw SystemCallFailure(call: "netlink", errorNumber: EAGAIN)
     }
 
+    package init(_ prefix: IPPrefix, interface: UInt32, mark: UInt32) {
+        (self.prefix, self.interface, self.mark, self.isTentative) = (
+            prefix, interface, mark, false
+        )
+    }
+
+    /// Returns whether a guard has added all of these addresses, so that programs can use them.
+    package static func areFloating(_ addresses: [IPPrefix]) -> Bool {
+        let present = ((try? Self.all()) ?? []).filter { $0.isFloating && !$0.isTentative }
+        return Set(present.map(\.prefix.bytes)).isSuperset(of: addresses.map(\.bytes))
+    }
+
     private init?(_ raw: holdfast_address) {
         let bytes = withUnsafeBytes(of: raw.bytes) { Array($0.prefix(Int(raw.size))) }
         guard let prefix = IPPrefix(bytes: bytes, length: Int(raw.prefix_length)) else {
@@ -110,16 +122,16 @@ package struct NeighborSockets {
             "sendto", address.call { holdfast_send_to_neighbors(fd, $0, isProbe) })
     }
 
-    /// Returns the bytes of the addresses for which a machine has answered since the last call.
-    package func receiveAnswers() -> Set<[UInt8]> {
-        var answers: Set<[UInt8]> = []
+    /// Returns the bytes of the addresses for which a machine has answered since the last call, by interface.
+    package func receiveAnswers() -> [UInt32: Set<[UInt8]>] {
+        var answers: [UInt32: Set<[UInt8]>] = [:]
         for (size, socket) in self.sockets {
             var bytes = [UInt8](repeating: 0, count: size)
             for _ in 0..<4096 {
                 let result = holdfast_receive_from_neighbor(
                     socket.rawValue ?? -1, UInt8(size), &bytes)
                 guard result >= 0 else { break }
-                if result == 1 { answers.insert(bytes) }
+                if result > 0 { answers[UInt32(result), default: []].insert(bytes) }
             }
         }
         return answers

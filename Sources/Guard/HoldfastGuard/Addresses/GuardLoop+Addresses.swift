@@ -2,14 +2,10 @@ import HoldfastCore
 import HoldfastGuardCore
 import HoldfastLinux
 
-/// The guard's view of the floating addresses, and of the process that sets them.
+/// The guard's view of the process that sets the floating addresses.
 struct FloatingAddressState {
-    /// The addresses of the runs, by slot, until they are known to be gone.
-    var addresses: [Int: IPPrefix] = [:]
-    /// The slots whose processes have all exited.
-    fileprivate var releasing: Set<Int> = []
-    fileprivate var order = AddressKeeperProcess.Order()
-    fileprivate var isOrderSent = false
+    /// The last order that the present keeper has been sent.
+    fileprivate var sentOrder: AddressOrder?
     fileprivate var keeper: HelperProcess?
     /// The PID of the last keeper, which may have been killed.
     fileprivate var keeperID: Int32 = 0
@@ -29,50 +25,21 @@ extension GuardLoop {
         self.floating.keeperID != 0 && self.helpers.contains(self.floating.keeperID)
     }
 
-    /// Starts to remove the address of a run without processes, and returns whether it is gone.
-    func releaseAddress(of slot: Int) -> Bool {
-        guard self.floating.addresses[slot] != nil else { return true }
-        self.floating.releasing.insert(slot)
-        return false
-    }
-
     /// Sends the keeper the desired state if that has changed, and replaces a keeper that has failed.
     func updateAddresses() {
-        guard !self.floating.addresses.isEmpty, !self.isReexecDue else {
+        guard let order = self.machine.addressOrder, !self.isReexecDue else {
             self.floating.startedAt = nil
             return self.stopAddressKeeper()
         }
         let now = Clocks.read()
         self.scheduleTimeoutCheck()
-        // A run that fails before its runner has started never gets the address.
-        let slots = self.floating.addresses.keys.sorted().filter {
-            self.child($0)?.launch == nil && !self.floating.releasing.contains($0)
-        }
-        if self.machine.isLeaseTooShortForAddresses {
-            let minimum = DurationFormat.format(Limits.addressLeaseDuration)
-            for slot in slots {
-                self.failRun(
-                    in: slot, because: "cannot have an address with a lease.term below \(minimum)")
-            }
-        }
-        for slot in slots.dropFirst(Limits.addressCount) {
-            self.failRun(in: slot, because: "a host has at most \(Limits.addressCount) addresses")
-        }
-        var order = self.floating.order
-        order.addresses = slots.prefix(Limits.addressCount).compactMap {
-            self.floating.addresses[$0]
-        }
-        order.lease = self.machine.addressLease
-        if order.addresses != self.floating.order.addresses { order.version += 1 }
-        if exchange(&self.floating.order, with: order) != order {
-            self.floating.isOrderSent = false
-        }
         if now.holderElapsed(since: self.floating.activeAt) > Self.keeperTimeout {
             self.stopAddressKeeper()
         }
         if self.floating.keeper == nil { self.startAddressKeeper(at: now) }
-        if !self.floating.isOrderSent {
-            self.floating.isOrderSent = self.floating.keeper?.socket.send(order.bytes) == .sent
+        if self.floating.sentOrder != order, self.floating.keeper?.socket.send(order.bytes) == .sent
+        {
+            self.floating.sentOrder = order
         }
     }
 
@@ -87,7 +54,7 @@ extension GuardLoop {
             let keeper = try AddressKeeperProcess.start(tag: self.tag)
             self.helpers.insert(keeper.processID)
             (self.floating.keeper, self.floating.keeperID) = (keeper, keeper.processID)
-            self.floating.isOrderSent = false
+            self.floating.sentOrder = nil
             try self.poller.add(keeper.socket.fileDescriptor, EventSource.data(.addresses))
         } catch {
             GuardLog.write("cannot start hf-address", ["error": error.why])
@@ -106,24 +73,10 @@ extension GuardLoop {
         guard let received = self.floating.keeper?.socket.receive() else { return }
         if case .wouldBlock = received { return }
         guard case .packet(let bytes, _) = received,
-            let report = try? AddressKeeperProcess.Report(bytes: bytes)
+            let report = try? AddressReport(bytes: bytes)
         else { return self.stopAddressKeeper() }
         self.floating.activeAt = Clocks.read()
-        guard report.version == self.floating.order.version else { return }
-        for (slot, address) in self.floating.addresses {
-            if let failure = report.failures.first(where: { $0.address == address }) {
-                self.failRun(in: slot, because: failure.reason)
-            }
-            guard report.isClean, self.floating.releasing.contains(slot),
-                !self.floating.order.addresses.contains(address)
-            else { continue }
-            self.floating.releasing.remove(slot)
-            self.floating.addresses[slot] = nil
-            self.scheduleExitVerification(slot)
-        }
-    }
-
-    private func failRun(in slot: Int, because reason: String) {
-        self.perform(self.machine.failRun(in: slot, because: reason, at: Clocks.read()))
+        self.checkVMClock()
+        self.perform(self.machine.receive(.addresses(report), at: Clocks.read()))
     }
 }

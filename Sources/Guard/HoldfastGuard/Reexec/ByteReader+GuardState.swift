@@ -139,7 +139,6 @@ extension ByteReader {
         child.channel = try self.optional { reader throws(WireFormatError) in try reader.integer() }
         child.cpuMicroseconds = try self.integer()
         child.peakMemoryBytes = try self.integer()
-        child.address = try self.optional(ByteCodec.prefix.read)
         guard slot < Limits.runCount, LaunchSpec.validSignals.contains(child.stopSignal) else {
             throw .tooLarge
         }

@@ -103,9 +103,7 @@ extension GuardLoop {
                 .init(socket: sentinel.socket.rawValue ?? -1, processID: sentinel.processID)
             },
             children: self.children.enumerated().compactMap { slot, child in
-                var saved = child?.serialized(in: slot)
-                saved?.address = self.floating.addresses[slot]
-                return saved
+                child?.serialized(in: slot)
             },
             pipes: self.pipes.sorted { left, right in left.key < right.key }
                 .map { name, pipe in .init(name: name, descriptor: pipe.rawValue ?? -1) },
@@ -134,7 +132,6 @@ extension GuardLoop {
                 failure: &failure)
             while self.children.count <= child.slot { self.children.append(nil) }
             self.children[child.slot] = inherited
-            self.floating.addresses[child.slot] = child.address
             if inherited.attachment == nil { self.strategy.register(inherited) }
             do throws(SystemCallFailure) {
                 if inherited.isAttachedWithoutCgroup { try self.attachedTrees.prepare() }

@@ -11,7 +11,7 @@ extension SerializedGuardState {
     /// The format version.
     ///
     /// A guard cannot reload the state of another version. Add a trailing field instead; see `UnknownFields`.
-    package static let version: UInt32 = 16
+    package static let version: UInt32 = 17
     /// The maximum size of the encoded state in bytes.
     ///
     /// It exceeds the size of the largest state machine, with 65,536 remembered keys and 16,384
@@ -170,7 +170,6 @@ extension ByteWriter {
         self.write(child.channel) { writer, fd in writer.write(fd) }
         self.write(child.cpuMicroseconds)
         self.write(child.peakMemoryBytes)
-        self.write(child.address, ByteCodec.prefix.write)
     }
 
     mutating func write(_ moment: ClockReading) {

@@ -46,8 +46,6 @@ package struct SerializedGuardState: Equatable, Sendable {
         /// The resource use of the run's processes that the guard has reaped.
         package var cpuMicroseconds: UInt64 = 0
         package var peakMemoryBytes: UInt64 = 0
-        /// The run's floating address, unless it is known to be gone.
-        package var address: IPPrefix?
 
         package init(
             slot: Int, generation: UInt32, cgroup: String, cgroupNumber: Int32, group: Int32?,

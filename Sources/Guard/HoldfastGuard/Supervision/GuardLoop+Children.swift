@@ -179,7 +179,6 @@ extension GuardLoop {
         }
         while self.children.count <= slot { self.children.append(nil) }
         self.children[slot] = child
-        self.floating.addresses[slot] = spec.address
         self.pipes[spec.name] = pipe
         if let fd = pipe.rawValue { self.sentinel?.retain(pipe: fd) }
         self.strategy.register(child)
@@ -301,7 +300,6 @@ extension GuardLoop {
         guard let child = self.child(slot) else { return }
         self.closeChannel(slot)
         self.children[slot] = nil
-        self.floating.addresses[slot] = nil
         self.unwatch(child)
         if child.attachment != nil {
             self.unregisterFromSentinel(child)
@@ -348,8 +346,6 @@ extension GuardLoop {
     private func reportExit(_ slot: Int, isEmpty: Bool) {
         guard let child = self.child(slot) else { return }
         self.reportUntaggedKill()
-        // G30: the run lasts until its address is gone.
-        let isEmpty = isEmpty && self.releaseAddress(of: slot)
         if isEmpty { self.reportUsage(of: child, slot) }
         if let status = child.unreportedExit {
             self.children[slot]?.unreportedExit = nil

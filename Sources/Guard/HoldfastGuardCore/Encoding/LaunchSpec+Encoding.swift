@@ -26,7 +26,7 @@ extension LaunchSpec {
         .init(
             8, .bool, default: false, get: { $0.mustStayInForeground },
             set: { $0.mustStayInForeground = $1 }),
-        .init(9, .prefix, get: { $0.address }, set: { $0.address = $1 }),
+        .init(10, .addresses, default: [], get: { $0.addresses }, set: { $0.addresses = $1 }),
     ]
 
     /// The highest number of an optional field in this release.

@@ -37,8 +37,9 @@ package struct LaunchPolicy: Hashable, Sendable {
         let groups = spec.supplementaryGroups + [spec.groupID]
         guard self.allowsOtherGroups || groups.allSatisfy(self.groups.contains),
             spec.environment.allSatisfy(self.programRules.permits),
-            spec.address.map({ address in self.addressRanges.contains { $0.contains(address) } })
-                ?? true
+            spec.addresses.allSatisfy({ address in
+                self.addressRanges.contains { $0.contains(address) }
+            })
         else { return nil }
         var restricted = spec
         restricted.programRules = self.programRules

@@ -316,8 +316,8 @@ package struct LaunchSpec: Hashable, Sendable {
     ///
     /// That is how a program becomes a daemon, which the guard cannot supervise (G21).
     package var mustStayInForeground = false
-    /// The IP address that the host has while the run is alive (G30).
-    package var address: IPPrefix?
+    /// The IP addresses that the host has while the run is alive (G30).
+    package var addresses: [IPPrefix] = []
 
     package init(
         name: RunID, epoch: Epoch, executable: String, arguments: [String],
@@ -384,7 +384,7 @@ package struct RunExit: Hashable, Sendable {
         case natural = 1
         /// The agent stopped or revoked the run.
         case stopped = 2
-        /// The lease deadline passed, the run's epoch was retired, or its freeze limit elapsed.
+        /// The lease deadline passed, the run's epoch was retired, its freeze limit elapsed, or its link was lost.
         case fenced = 3
         /// The kernel's OOM killer killed a process of the run.
         case outOfMemory = 4
@@ -401,7 +401,7 @@ package struct RunExit: Hashable, Sendable {
         case daemonExited = 10
         /// The client of an attached run disconnected and did not come back.
         case clientLost = 11
-        /// The host could not have, or keep, the run's floating address (G30).
+        /// The host was refused a floating address of the run, for example by another machine (G30).
         case addressLost = 12
     }
 

@@ -191,10 +191,12 @@ extension GuardRun {
     }
 
     private mutating func handleHardDeadline(isShuttingDown: Bool, at now: ClockReading)
-        -> LeaseDeadlineEffect
+        -> LeaseDeadlineEffect?
     {
         // A guard that is shutting down would never thaw the run, so it kills the run instead.
         if self.onDeadline == .freeze, !isShuttingDown {
+            // The run has waited for its addresses since an earlier deadline (G31).
+            if case .frozen = self.freezeState { return nil }
             self.freezeState = .freezing(since: now)
             return .freeze
         }

@@ -91,6 +91,10 @@ extension GuardStateMachine {
             return self.removeAttachment(slot, run.detachReason) + self.completeTransitions(at: now)
         }
         guard let runExit = run.exit else { return [] }
+        // G30: the run lasts until its addresses are gone.
+        self.addresses[slot]?.entry.isWanted = false
+        // mutant g30ExitAwaitsRemoval: true
+        guard self.addresses[slot] == nil else { return [] }
         self.freeSlot(slot)
         // mutant g7ExitIsKept: ()
         self.exits.insert(run.name, runExit)

@@ -56,9 +56,10 @@ extension GuardStateMachine {
             // mutant g2WithinBudget: requested
             let deadlines = requested.clamped(to: now.advanced(by: served.session.fencingBudget))
             if self.isTrusted(requested, of: served.session), !now.hasReached(deadlines.hard) {
+                if !served.lease.isValid { self.awaitAddresses(from: now) }
                 served.lease = .valid(deadlines, isPastSoft: false)
                 self.served = served
-                effects = self.resume(deadlines)
+                effects = self.resume(deadlines) + self.fenceRunsWithoutLink(at: now)
             } else if served.lease.isValid, !now.hasReached(deadlines.hard) {
                 // The renewal is not trusted, so the current lease keeps its own deadline.
             } else if case .valid = served.lease {
@@ -86,16 +87,20 @@ extension GuardStateMachine {
     private mutating func resume(_ deadlines: GuardDeadlines) -> [GuardEffect] {
         guard self.liveCount > 0 else { return [] }
         var effects = [self.armKernelTimer(after: deadlines)]
-        for slot in self.runs.indices {
-            guard let run = self.runs[slot], run.freezeState != .running, run.stopState != .killed
-            else {
-                continue
-            }
-            self.runs[slot]?.freezeState = .running
-            guard run.trialFreeze == nil else { continue }
-            effects.append(.thaw(slot: slot, before: deadlines.hard))
+        for slot in self.runs.indices where self.runs[slot]?.freezeState.since != nil {
+            // mutant g31ThawAwaitsAddress: true
+            guard self.addresses[slot] == nil else { continue }
+            effects += self.resumeRun(in: slot, before: deadlines.hard)
         }
         return effects
+    }
+
+    /// Ends the freeze that a deadline has caused, under a lease that is valid until `deadline`.
+    mutating func resumeRun(in slot: Int, before deadline: ClockReading) -> [GuardEffect] {
+        guard let run = self.runs[slot], run.freezeState != .running, run.stopState != .killed
+        else { return [] }
+        self.runs[slot]?.freezeState = .running
+        return run.trialFreeze == nil ? [.thaw(slot: slot, before: deadline)] : []
     }
 
     /// Returns the effect that arms the kernel timer half a wake-up delay after the hard deadline
@@ -137,6 +142,11 @@ extension GuardStateMachine {
         }
         guard case .valid(let deadlines, _)? = self.served?.lease else { return [] }
         let slot = self.insert(GuardRun(spec, at: now))
+        if !spec.addresses.isEmpty {
+            self.addresses[slot] = RunAddresses(
+                entry: .init(slot: slot, token: spec.name.token, addresses: spec.addresses),
+                missingSince: now)
+        }
         var spec = spec
         if !self.settings.allowedUsers.contains(0) { spec.allowsRoot = false }
         return [
@@ -173,7 +183,9 @@ extension GuardStateMachine {
         // mutant g5OneRunPerKey: true
         guard self.slotsByKey[ByteEqualString(spec.name.key)] == nil else { return .keyInUse }
         guard self.settings.allowedUsers.contains(spec.userID) else { return .userNotAllowed }
-        guard self.usedCapacity < self.settings.runLimit else { return .tooManyRuns }
+        guard self.usedCapacity < self.settings.runLimit, self.hasRoom(for: spec.addresses) else {
+            return .tooManyRuns
+        }
         return nil
     }
 

@@ -17,7 +17,9 @@ extension GuardStateMachine {
         case .forking: self.runs[slot]?.runner?.commandStartedAt = now
         case .extendGrace(let extra):
             // The lease's deadlines do not depend on the grace period.
-            guard case .grace(let until) = run.stopState, run.cause != .fenced else { return [] }
+            guard case .grace(let until) = run.stopState, run.cause != .fenced,
+                run.cause != .addressLost
+            else { return [] }
             self.runs[slot]?.stopState = .grace(until: now.advanced(by: extra).latest(until))
         case .exited(let status): self.runs[slot]?.runner?.jobExit = status
         case .failed(let cause, let details):

@@ -61,8 +61,13 @@ extension GuardStateMachine {
 
     private static let trailingFields: [OptionalFieldCodec<Self>] = [
         .init(
+            1, .list(of: RunAddresses.codec, limit: Limits.addressCount), default: [],
+            get: { $0.addresses.values.sorted { $0.entry.slot < $1.entry.slot } },
+            set: { machine, list in for each in list { machine.addresses[each.entry.slot] = each } }
+        ),
+        .init(
             128, .text(limit: Limits.runMessageBytes), get: { $0.cgroupFailure },
-            set: { $0.cgroupFailure = $1 })
+            set: { $0.cgroupFailure = $1 }),
     ]
 
     /// Rebuilds the indexes of runs by key and of attachments by nonce.
@@ -89,6 +94,9 @@ extension GuardStateMachine {
     /// The numbered comments refer to the invariants of `GuardStateMachine`.
     private func checkInvariants() throws(GuardFrameError) {
         let live = self.runs.compactMap { run in run }
+        guard self.addresses.keys.allSatisfy({ self.run(in: $0) != nil }) else {
+            throw .invalid(.runs)
+        }
         // Invariant 1: every run, except a waiting attachment, belongs to the served session.
         guard let served = self.served else {
             guard live.allSatisfy(\.isWaitingAttachment) else { throw .invalid(.runs) }

@@ -44,11 +44,12 @@ int holdfast_run_mount_tmpfs(const char *path, bool is_writable);
 /* ---- sockets: sockets.c ------------------------------------------------------------------ */
 
 /*
- * Starts a connection to a port of 127.0.0.1, or to a Unix socket. The socket does not block.
+ * Starts a connection to a port of an IP address of `size` bytes, or to a Unix socket.
+ * The socket does not block.
  *
  * A later failure to connect is the socket's pending error.
  */
-int holdfast_run_connect_port(uint16_t port);
+int holdfast_run_connect_port(const uint8_t *host, size_t size, uint16_t port);
 int holdfast_run_connect_path(const char *path);
 /* Returns 1 if the socket is connected, 0 if it is still connecting, or its pending error. */
 int holdfast_run_connection_state(int fd);
@@ -80,7 +81,7 @@ struct holdfast_run_listener {
     uint64_t inode;
     uint64_t cgroup;    /* the ID of the cgroup that created the socket, or 0 if unknown */
     uid_t user;
-    /* 0 if connections to 127.0.0.1 cannot reach it. Otherwise the highest value gets them. */
+    /* 0 if connections to `host` cannot reach it. Otherwise the highest value gets them. */
     int precedence;
 };
 
@@ -90,7 +91,8 @@ struct holdfast_run_listener {
  * It uses sock_diag(7), or /proc/net if the kernel lacks that.
  */
 int holdfast_run_tcp_listeners(
-    uint16_t port, struct holdfast_run_listener *listeners, int capacity);
+    const uint8_t *host, size_t size, uint16_t port, struct holdfast_run_listener *listeners,
+    int capacity);
 /* Returns the inode of the listening Unix socket that is bound to a file, or 0 if none is found. */
 uint64_t holdfast_run_unix_listener(dev_t device, ino_t inode);
 /* Returns whether a file has an access control list. */

@@ -40,7 +40,7 @@ struct PreparedRun {
         if let tag = getenv("HOLDFAST_GUARD_RUN") {
             self.environment.runnerEntries.append("HOLDFAST_GUARD_RUN=" + String(cString: tag))
         }
-        if let address = spec.address { try Self.waitForGuard(toAdd: address) }
+        Self.waitForGuard(toAdd: spec.addresses)
         self.startAlarm()
         defer { holdfast_run_set_alarm(0) }
         if plan.job.preStart.contains(where: { $0.runsAsRoot }) {
@@ -67,20 +67,15 @@ struct PreparedRun {
         try Sandbox.enter(plan, self.identity)
     }
 
-    /// Waits until hooks and the command can use the run's floating address (G30).
+    /// Waits until hooks and the command can use the run's floating addresses (G30).
     ///
-    /// It polls, because the guard sends no notice. The pauses grow from 1 ms and add up to 11 s. It counts
-    /// attempts instead of time, because the run may be frozen in between.
-    private static func waitForGuard(toAdd address: IPPrefix) throws(RunStepFailure) {
-        for attempt in 1...150 {
-            let present = (try? InterfaceAddress.all()) ?? []
-            if present.contains(where: { $0.prefix == address && $0.isFloating && !$0.isTentative })
-            {
-                return
-            }
-            usleep(UInt32(attempt * 1000))
+    /// It polls, because the guard sends no notice. The guard ends a run that has waited for a lease term (G31).
+    private static func waitForGuard(toAdd addresses: [IPPrefix]) {
+        var milliseconds: UInt32 = 0
+        while !addresses.isEmpty, !InterfaceAddress.areFloating(addresses) {
+            milliseconds = min(milliseconds + 1, 100)
+            usleep(milliseconds * 1000)
         }
-        throw RunStepFailure("the guard did not add the address \(address) in time")
     }
 
     /// Makes the kernel kill the runner if a file system blocks it for the ready timeout.

@@ -1,6 +1,7 @@
 import CHoldfastLinux
 import CHoldfastRun
 import Glibc
+import HoldfastCore
 import HoldfastRunCore
 
 /// Checks that a connection to an address would reach a process of this run.
@@ -18,11 +19,20 @@ struct ListenerOwnershipCheck {
         }
     }
 
-    private func failure(atPort port: UInt16) -> RunStepFailure? {
+    /// Returns the floating address at which the run listens on a port, unless it also listens at 127.0.0.1.
+    func address(ofPort port: UInt16, among addresses: [IPPrefix]) -> IPPrefix? {
+        guard !addresses.isEmpty, self.failure(atPort: port) != nil else { return nil }
+        return addresses.first { self.failure(atPort: port, of: $0.bytes) == nil }
+    }
+
+    private func failure(atPort port: UInt16, of host: [UInt8] = SocketProbe.loopback)
+        -> RunStepFailure?
+    {
         let capacity = 256
         var count: Int32 = 0
         let listeners = [holdfast_run_listener](unsafeUninitializedCapacity: capacity) {
-            count = holdfast_run_tcp_listeners(port, $0.baseAddress, Int32(capacity))
+            count = holdfast_run_tcp_listeners(
+                host, host.count, port, $0.baseAddress, Int32(capacity))
             $1 = Int(max(0, count))
         }
         guard count >= 0 else {

@@ -1,5 +1,6 @@
 import CHoldfastRun
 import Glibc
+import HoldfastCore
 import HoldfastRunCore
 
 /// A `tcp` or `http` probe in progress, which never blocks.
@@ -11,10 +12,14 @@ final class SocketProbe {
         case finished(RunStepFailure?)
     }
 
+    static let loopback: [UInt8] = [127, 0, 0, 1]
+
     let task: RunTask
     /// The socket, or -errno if the connection failed at once.
     let descriptor: Int32
     private let target: RunnerPlan.Listener
+    /// The floating address that replaces 127.0.0.1, as it is written in a URL.
+    private let host: String?
     private var http: HTTPProbe?
     private var unsent: [UInt8] = []
     private var isConnected = false
@@ -24,20 +29,26 @@ final class SocketProbe {
     /// - Parameters:
     ///   - task: The task that the probe performs.
     ///   - target: The address to connect to.
+    ///   - address: The floating address of a port, or `nil` for 127.0.0.1.
     ///   - http: The HTTP request, or `nil` if the connection is enough.
     ///   - hasProxyHeader: Whether the listener expects the PROXY protocol.
-    init(_ task: RunTask, to target: RunnerPlan.Listener, http: HTTPProbe?, hasProxyHeader: Bool) {
+    init(
+        _ task: RunTask, to target: RunnerPlan.Listener, at address: IPPrefix?, http: HTTPProbe?,
+        hasProxyHeader: Bool
+    ) {
         self.task = task
         self.target = target
+        self.host = address.map { $0.bytes.count == 4 ? $0.host : "[\($0.host)]" }
         var port: UInt16?
         switch target {
         case .port(let number):
             port = number
-            self.descriptor = holdfast_run_connect_port(number)
+            let bytes = address?.bytes ?? Self.loopback
+            self.descriptor = holdfast_run_connect_port(bytes, bytes.count, number)
         case .socket(let path): self.descriptor = holdfast_run_connect_path(path)
         }
         if hasProxyHeader { self.unsent = HTTPProbe.proxyHeader }
-        self.unsent += http?.request(port: port) ?? []
+        self.unsent += http?.request(host: self.host, port: port) ?? []
         self.http = http
     }
 
@@ -77,7 +88,7 @@ final class SocketProbe {
     private func connectionFailure(_ errorNumber: Int32) -> RunStepFailure {
         let address =
             switch self.target {
-            case .port(let port): "127.0.0.1:\(port)"
+            case .port(let port): "\(self.host ?? "127.0.0.1"):\(port)"
             case .socket(let path): path
             }
         return RunStepFailure("cannot connect to \(address): \(System.text(errorNumber))")

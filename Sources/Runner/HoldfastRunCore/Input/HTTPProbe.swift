@@ -18,7 +18,7 @@ package struct HTTPProbe: Sendable {
     }
 
     /// Returns the request, whose `Host` field names `port` if there is one.
-    package func request(port: UInt16?) -> [UInt8] {
+    package func request(host: String? = nil, port: UInt16?) -> [UInt8] {
         var bytes = Array("GET ".utf8)
         for byte in self.path.utf8 {
             if byte > 0x20, byte < 0x7F {
@@ -27,7 +27,7 @@ package struct HTTPProbe: Sendable {
                 bytes += ((byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)).utf8
             }
         }
-        let host = port.map { "\(self.hostName):\($0)" } ?? "localhost"
+        let host = port.map { "\(host ?? self.hostName):\($0)" } ?? "localhost"
         bytes += " HTTP/1.1\r\nHost: \(host)\r\nUser-Agent: holdfast-run\r\n".utf8
         return bytes + "Accept: */*\r\nConnection: close\r\n\r\n".utf8
     }

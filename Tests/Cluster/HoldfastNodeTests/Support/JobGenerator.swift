@@ -144,7 +144,7 @@ struct JobGenerator {
                 of: name, onRenumber: .run(words.map { ByteEqualString($0) }))
         }
         if spec.schedule == nil, spec.queue == nil, self.oneIn(3) {
-            spec.placement.address = IPPrefix("192.0.2.10/24")
+            spec.placement.addresses = ["192.0.2.10/24", "2001:db8::a/64"].compactMap(IPPrefix.init)
         }
         if self.oneIn(2) { self.pad(&spec, excess: self.pick([0, 0, 0, 1])) }
         return spec

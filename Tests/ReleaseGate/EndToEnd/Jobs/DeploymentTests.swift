@@ -194,6 +194,22 @@ extension EndToEndTests {
             }
         }
 
+        @Test("C36: A change that no host could run leaves the service running")
+        func changeWithoutHost() throws {
+            try Cluster.runFormed(Cluster.Options(size: 1)) { cluster in
+                try Self.write("  w: {command: [sleep, '1000']}", cluster)
+                try cluster.expectCommand("holdfast apply jobs.yaml")
+                let run = try cluster.waitUntilRunning("w")
+                try Self.write(
+                    "  w: {command: [sleep, '1000'], hosts: {require: {zone: moon}}}", cluster)
+                try cluster.expectCommand(
+                    "holdfast diff jobs.yaml 2>&1", status: 2, prints: "would refuse", "zone=moon")
+                try cluster.expectCommand(
+                    "holdfast apply jobs.yaml", status: 65, prints: "zone=moon")
+                #expect(try cluster.waitUntilRunning("w").token == run.token)
+            }
+        }
+
         @Test("C33: Fifty simultaneous applies of different files succeed, on every host")
         func simultaneousApplies() throws {
             try Cluster.runFormed { cluster in

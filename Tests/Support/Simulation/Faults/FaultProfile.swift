@@ -47,6 +47,8 @@ package enum FaultProfile: String, CaseIterable, Sendable {
     case pools
     /// Good and bad releases are deployed and rolled back at once, while hosts fail or the cluster is recovered.
     case deployments
+    /// Jobs have floating addresses on links that flap, alone or while jobs change and hosts fail.
+    case addresses
     /// The faults of `locks`, while some holders are never killed, and an operator breaks locks.
     case servers
     /// An operator changes the lease duration, while hosts are partitioned and agents restart.
@@ -109,6 +111,7 @@ package enum FaultProfile: String, CaseIterable, Sendable {
             settings.hasTemplate = seed % 11 < 8
             return settings
         case .deployments: return Self.deployments(seed)
+        case .addresses: return Self.addresses(seed)
         case .durations: return Self.durations(seed)
         case .releases: return Self.releases(seed)
         case .undying:
@@ -127,6 +130,21 @@ package enum FaultProfile: String, CaseIterable, Sendable {
         settings.faultPhase = .seconds(30)
         settings.convergencePhase = .seconds(30)
         change(&settings.plan)
+        return settings
+    }
+
+    private static func addresses(_ seed: UInt64) -> SimulationSettings {
+        let isCalm = seed % 3 == 0
+        var settings = Self.short(
+            seed, keys: 2, isCalm ? { $0.ignoredStopSignals = 1 } : Self.supervision(_:))
+        (settings.hasAddresses, settings.isCalm, settings.faultPhase) = (true, isCalm, .seconds(60))
+        settings.lease = .defaults(leaseDuration: .seconds(seed % 5 < 2 ? 4 : 6))
+        settings.convergencePhase = .seconds(40)
+        guard !isCalm else { return settings }
+        (settings.plan.requests, settings.plan.powerCuts, settings.plan.isolations) = (0.7, 0.5, 2)
+        (settings.plan.maximumCutDuration, settings.plan.guardStops) = (
+            .seconds(9), seed % 3 == 1 ? 1 : 0
+        )
         return settings
     }
 

@@ -13,6 +13,7 @@ extension Simulation {
         self.stepSupervision()
         self.stepDrains()
         self.stepDeployments()
+        self.stepAddresses()
         if self.haveFaultsEnded {
             if !self.hasConverged { self.lastUnconvergedAt = self.now }
             return

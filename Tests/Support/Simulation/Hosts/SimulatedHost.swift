@@ -11,6 +11,7 @@ struct SimulatedHost: Sendable {
     var clock: SimulatedClock
     var disk: SimulatedDisk
     var diskFaults = DiskFaultState()
+    var interface = SimulatedInterface()
 
     /// The agent's state machine, or `nil` if the agent is not running.
     var node: Node?

@@ -10,7 +10,7 @@ extension Simulation {
     mutating func startAgent(_ host: Int) {
         guard self.hosts[host].node == nil, self.applyPendingDiskFault(host) else { return }
         var settings = NodeSettings(
-            host: self.names[host], incarnation: self.random.next(), labels: [],
+            host: self.names[host], incarnation: self.random.next(), labels: self.labels(of: host),
             address: "\(self.names[host]):7000",
             lease: self.leaseDurations[host].map(self.settings.lease.scaled) ?? self.settings.lease)
         settings.vmGeneration = self.vmGeneration(of: host)
@@ -306,6 +306,10 @@ extension Simulation {
         if spec.needsRunner {
             launchSpec.plan =
                 RunnerPlan(spec.plan, defaultTimeout: SimulatedRunner.readyTimeout).bytes
+        }
+        launchSpec.addresses = spec.placement.addresses
+        guard launchSpec.addresses.isEmpty else {
+            return self.reserveAddresses(for: launchSpec, on: host)
         }
         self.sendToGuard(host, .launch(launchSpec), after: delay)
     }

@@ -98,6 +98,9 @@ extension Simulation {
 
     private mutating func endGuard(_ host: Int) {
         self.hosts[host].guardProcess = nil
+        // The proof of the guard's death includes that its addresses are gone (G30).
+        self.hosts[host].interface.expiries = [:]
+        self.updateAddresses(host)
         self.hosts[host].attachedPIDs = [:]
         self.hosts[host].guardIncarnation += 1
         self.hosts[host].guardStoppedUntil = nil
@@ -309,6 +312,7 @@ extension Simulation {
                 for effect in effects ?? [] { self.execute(effect, host) }
             }
             self.scheduleGuard(host, now)
+            self.updateAddresses(host)
         }
     }
 
@@ -345,6 +349,9 @@ extension Simulation {
         switch effect {
         case .report(let report):
             self.log(host, "guard", "reports \(report.summary)")
+            if case .exited(let name, let exit) = report {
+                self.checkLink(atExitOf: name, exit, on: host)
+            }
             guard let connection = self.hosts[host].guardConnection else { return }
             let event = SimulationEvent.reportArrives(host, report, connection: connection)
             if case .attachment(.endOfList) = report {
@@ -489,6 +496,7 @@ extension Simulation {
     private mutating func thaw(_ host: Int, _ slot: Int, _ deadline: HoldfastCore.ClockReading) {
         let now = self.hosts[host].clock.read(at: self.now).clocks
         guard let name = self.hosts[host].slots[slot], !now.hasReached(deadline) else { return }
+        self.checkAddresses(atThawOf: name, on: host)
         self.thaw(host, name)
     }
 

@@ -29,7 +29,9 @@ extension Simulation {
         self.log(host, "child", "\(name) executes")
         self.startTask(host, name)
         self.startControlledJob(host, name)
-        if self.settings.hasSupervision || self.settings.hasDeployments {
+        if self.settings.hasSupervision || self.settings.hasDeployments
+            || self.settings.hasAddresses
+        {
             self.startJob(host, spec)
         }
         // A guard cannot detect a pause between its last clock check and the exec.
@@ -174,7 +176,8 @@ extension Simulation {
             self.statistics.slowKills += 1
             return self.plan.slowKillDuration
         }
-        let isSlow = self.random.chance(self.haveFaultsEnded ? 0 : 0.1)
+        let hasOnlyLinkFaults = self.settings.hasAddresses && self.settings.isCalm
+        let isSlow = self.random.chance(self.haveFaultsEnded || hasOnlyLinkFaults ? 0 : 0.1)
         return self.random.duration(
             upTo: isSlow ? self.settings.lease.killDuration : .milliseconds(3))
     }

@@ -282,6 +282,12 @@ extension InvariantChecker {
             }
         }
         guard let spec = record.job?.spec, spec != before.job?.spec else { return }
+        // No simulated host has a required label. A controller may not know yet of a run that has just started.
+        if self.deployments.isCalm, !spec.placement.require.isEmpty, before.isServing,
+            before.restarts == 0
+        {
+            self.fail(.deploymentIsHarmless, "\(name) stops \(key), which no host can run now")
+        }
         if spec.role > row.options.role {
             self.fail(.deploymentIsHarmless, "\(name) raises the role of \(key)")
         }

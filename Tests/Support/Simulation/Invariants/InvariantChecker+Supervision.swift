@@ -111,6 +111,7 @@ extension Simulation {
 
     /// Returns whether a job has a good host, and its dependencies are met and stay so.
     func canConverge(_ key: Key) -> Bool {
+        if self.settings.hasAddresses { return !self.sharesAddress(key) }
         // I39 covers the jobs that may wait for a dependency.
         if self.settings.hasDrains {
             return self.chosen(key)?.job?.spec.dependencies.isEmpty != false

@@ -14,6 +14,7 @@ extension Simulation {
         switch (work, result) {
         case (.deploy(let request), .deployment(let result)):
             self.handle(result, of: request, on: host)
+        case (.reserveAddresses(_, let run), _): self.finishReservation(of: run, result, on: host)
         case (.saveRevision(let key, let revision), .done):
             self.statistics.savedRevisions += 1
             self.controllers.revisions[key, default: []].append(revision)

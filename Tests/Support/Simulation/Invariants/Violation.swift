@@ -76,6 +76,10 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         case deploymentIsHarmless = "I44"
         /// Every deployment ends, and leaves nothing that blocks the next one.
         case deploymentsEnd = "I45"
+        /// A floating address is never on two hosts.
+        case addressIsExclusive = "I46"
+        /// A link fault below half the lease ends no run, and a long one costs no more than a lost host.
+        case linkFaultIsHarmless = "I47"
         /// A view allocates each sequence number once, and none that a member knows to be in use.
         case allocatedOnce = "N3"
         /// A returned sequence number is durable on all members of the view.

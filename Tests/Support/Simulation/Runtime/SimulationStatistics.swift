@@ -115,6 +115,7 @@ package struct SimulationStatistics: Equatable, Sendable {
     package var savedRevisions = 0
     /// The number of committed deployments.
     package var deployments = 0
+    package var linkFlaps = 0
     package var reverts = 0
     /// The number of joins that an invitation allowed, including repeated ones.
     package var invitedHosts = 0
@@ -190,7 +191,7 @@ package struct SimulationStatistics: Equatable, Sendable {
             ("tasks held", \.heldTasks), ("rival dispatches", \.rivalOperations),
             ("unreadable answers", \.unreadableAnswers),
             ("alerts", \.alerts), ("runs in histories", \.recordedRuns),
-            ("deployments", \.deployments), ("reverts", \.reverts),
+            ("deployments", \.deployments), ("reverts", \.reverts), ("link flaps", \.linkFlaps),
             ("revisions saved", \.savedRevisions), ("hosts invited", \.invitedHosts),
             ("agreed numbers", \.agreedNumbers),
             ("hooks and probes", \.hooksAndProbes), ("runner failures", \.runnerFailures),

@@ -82,6 +82,7 @@ extension Simulation {
         }
         spec.placement.spread = self.random.pick([.none, .none, .host, .zone])
         if self.random.chance(0.2) { spec.start = .onDemand }
+        if self.settings.hasAddresses { spec.placement.addresses = self.drawAddresses() }
         if self.settings.hasSchedules, self.random.chance(0.8) {
             spec.start = .automatic
             spec.restart = RestartPolicy()

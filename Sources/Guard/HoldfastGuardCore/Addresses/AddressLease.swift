@@ -37,39 +37,3 @@ package struct AddressLease: Hashable, Sendable {
         !now.advanced(by: .seconds(seconds) + Self.removalDelay).hasReached(self.end)
     }
 }
-
-extension GuardStateMachine {
-    /// The bounds of the floating addresses, or `nil` if the host may have none.
-    package var addressLease: AddressLease? {
-        guard let served = self.served, case .valid(let deadlines, _) = served.lease else {
-            return nil
-        }
-        let rest = served.session.safeDuration - served.session.fencingBudget
-        return AddressLease(deadline: deadlines.hard, end: deadlines.hard.advanced(by: rest))
-    }
-
-    /// Whether the lease is too short to renew an address before it expires.
-    ///
-    /// The limit allows for the largest clock drift that can be configured.
-    package var isLeaseTooShortForAddresses: Bool {
-        self.served.map { $0.session.safeDuration < Limits.addressLeaseDuration * 4 / 5 } ?? false
-    }
-
-    /// Stops a run that cannot have its address, and records the reason as its failure.
-    package mutating func failRun(in slot: Int, because reason: String, at now: ClockReading)
-        -> [GuardEffect]
-    {
-        guard let run = self.run(in: slot), run.stopState != .killed else { return [] }
-        if run.stopState == .notRequested { self.runs[slot]?.details.message = reason }
-        // A runner that still waits for the address reads no request.
-        guard run.hasRunner, run.runner?.commandStartedAt == nil else {
-            return self.startStopSequence(slot, .addressLost, at: now)
-        }
-        return self.kill(slot, .addressLost)
-    }
-}
-
-extension Limits {
-    /// The maximum number of jobs with an address, which bounds the work of placement and of the guard.
-    package static let addressCount = 256
-}
