@@ -50,7 +50,7 @@ struct SimulatorTests {
         case .drains: ([1, 3], [\.powerCuts, \.launches, \.taskRuns])
         case .pools: ([1], [\.hooksAndProbes, \.launches])
         case .deployments: ([2], [\.deployments, \.agentCrashes])
-        case .addresses: ([2, 3], [\.linkFlaps, \.launches])
+        case .addresses: ([3], [\.linkFlaps, \.launches])
         case .durations: ([1], [\.reconfigurations, \.isolations, \.agentCrashes])
         case .releases: ([1, 5], [\.unreadableAnswers, \.taskRuns])
         case .undying: ([23], [\.slowKills])

@@ -9,6 +9,7 @@ import HoldfastRunCore
 /// The hooks, probes and commands of a run.
 extension Runner {
     func start(_ task: RunTask) {
+        guard !self.isExcused(task) else { return self.answers.append(.taskFinished(task, nil)) }
         switch task {
         case .preStart(let index):
             let hook = self.run.plan.job.preStart[index]
@@ -40,6 +41,13 @@ extension Runner {
         }
     }
 
+    /// Returns whether a task is a health probe that cannot judge the job, because an address is missing (G31).
+    func isExcused(_ task: RunTask) -> Bool {
+        guard case .healthProbe = task, self.machine.isReady, !self.run.spec.addresses.isEmpty
+        else { return false }
+        return !InterfaceAddress.areFloating(self.run.spec.addresses)
+    }
+
     func cancel(_ task: RunTask) {
         if let probe = self.probe, probe.task == task {
             self.unwatch(probe.descriptor)
@@ -65,12 +73,6 @@ extension Runner {
         }
         let address = port.flatMap {
             self.ownership.address(ofPort: $0, among: self.run.spec.addresses)
-        }
-        // G31: the job still listens, and is not to blame for a missing address.
-        if case .healthProbe = task, self.machine.isReady, let address,
-            !InterfaceAddress.areFloating([address])
-        {
-            return self.answers.append(.taskFinished(task, nil))
         }
         if case .readinessProbe = task, port != nil, address == nil,
             let failure = self.ownership.failure(at: target)

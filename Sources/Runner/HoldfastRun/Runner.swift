@@ -185,13 +185,22 @@ final class Runner {
 
     private func deliverAnswers() {
         while !self.answers.isEmpty {
-            for effect in self.machine.receive(self.answers.removeFirst(), at: Self.now) {
+            var event = self.answers.removeFirst()
+            if case .taskFinished(let task, _?) = event, self.isExcused(task) {
+                event = .taskFinished(task, nil)
+            }
+            for effect in self.machine.receive(event, at: Self.now) {
                 self.perform(effect)
             }
         }
     }
 
     private func perform(_ effect: RunEffect) {
+        switch effect {
+        case .start(.preStart), .startMain, .execute:
+            PreparedRun.waitForGuard(toAdd: self.run.spec.addresses)
+        default: break
+        }
         switch effect {
         case .report(let report): RunnerProgram.send(report)
         case .start(let task): self.start(task)

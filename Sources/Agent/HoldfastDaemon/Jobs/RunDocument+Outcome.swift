@@ -58,7 +58,9 @@ extension RunDocument.Cause {
         case .stopped: self = details.wasKilledAfterGrace ? .killedAfterGrace : .stopped
         case .moved: self = details.wasKilledAfterGrace ? .killedAfterGrace : .moved
         case .idle: self = .idle
-        case .fenced: self = termination == .lost ? .hostLost : .quorumLost
+        case .fenced:
+            self =
+                termination == .lost ? .hostLost : details.message == nil ? .quorumLost : .linkLost
         case .outOfMemory: self = .outOfMemory
         case .hostShutdown: self = .hostShutdown
         case .timedOut: self = .timedOut

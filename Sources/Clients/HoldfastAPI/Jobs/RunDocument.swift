@@ -48,6 +48,8 @@ public struct RunDocument: Codable, Hashable, Sendable {
         case addressLost = "address-lost"
         /// The run's host lost the quorum.
         case quorumLost = "quorum-lost"
+        /// The run's host lost the link of a floating address for a whole lease term.
+        case linkLost = "link-lost"
         /// The run's host was shutting down.
         case hostShutdown = "host-shutdown"
         /// The run's host or guard failed.

@@ -91,8 +91,8 @@ extension DeploymentScan {
             if job.phase == .waiting {
                 if isHalted || hasFailedSibling {
                     self.judge(job, .blocked, "\(failures[0].key) has failed")
-                } else if let obstacle = self.placementObstacle(to: job) {
-                    self.judge(job, .blocked, obstacle)
+                } else if self.awaitsHost(job, row) {
+                    continue
                 } else if job.record.isServing {
                     self.waitsFor = self.waitsFor ?? "the other instances, before \(job.key) stops"
                 } else {

@@ -149,7 +149,7 @@ extension DeploymentScan {
         return true
     }
 
-    func placementObstacle(to job: Job) -> String? {
+    private func placementObstacle(to job: Job) -> String? {
         // mutant c36StopNeedsHost: return nil
         guard job.record.holder != nil, job.record.isInterruptedByMark,
             let spec = job.mark.target?.spec ?? job.record.job?.spec

@@ -175,6 +175,11 @@ struct PoolController: Controller {
         {
             return nil
         }
+        if next.move == nil, let spec = next.record.mark?.target?.spec ?? next.record.job?.spec,
+            cache.placementObstacle(replacing: next.record, by: spec) != nil
+        {
+            return nil
+        }
         if let move = next.move,
             let failed = others.first(where: { Self.hasEndedDrain($0, of: move, cache) })
         {

@@ -54,14 +54,18 @@ struct AddressKeeperProcess {
     private func readNetwork(for order: AddressOrder) -> AddressKeeper.Network? {
         guard let present = try? InterfaceAddress.all() else { return nil }
         let subnets = Set(order.entries.flatMap(\.addresses).map(\.subnet))
-        var network = AddressKeeper.Network()
+        var (network, seen) = (AddressKeeper.Network(), Set<UInt32>())
         for each in present {
             let address = AddressKeeper.Address(each.prefix, interface: each.interface)
             guard each.mark != self.mark else {
                 network.floating.append(address)
+                if each.prefix.bytes.count == 4, !seen.contains(each.interface) {
+                    network.leading.insert(address)
+                }
                 continue
             }
             network.taken.insert(each.prefix.bytes)
+            if each.prefix.bytes.count == 4 { seen.insert(each.interface) }
             guard !each.isFloating, !each.isTentative, subnets.contains(each.prefix.subnet) else {
                 continue
             }
@@ -86,9 +90,9 @@ struct AddressKeeperProcess {
             }
             return nil
         } catch {
-            // Any other error can come from an interface or a firewall that is being reconfigured.
+            // A firewall also causes EPERM, when it drops a packet.
             guard error.errorNumber == 1, "\(error.call)" != "sendto" else {
-                return .unavailable(error.why)
+                return .failing(error.why)
             }
             return .refused("the guard must run as root, with CAP_NET_ADMIN and CAP_NET_RAW")
         }

@@ -18,6 +18,8 @@ package struct AddressKeeper: Sendable {
     package struct Network: Sendable {
         /// The floating addresses that have this guard's mark.
         package var floating: [Address] = []
+        /// Those that are the first IPv4 address of their interface, which the kernel prefers as a source.
+        package var leading: Set<Address> = []
         /// The host's own addresses that programs can use.
         package var own: [Address] = []
         /// The bytes of all addresses without this guard's mark.
@@ -114,6 +116,10 @@ package struct AddressKeeper: Sendable {
                 if isPresent {
                     self.holdings[address] =
                         before.holdings[address] ?? Holding(expiry: self.now, announcedAt: self.now)
+                    if network.leading.contains(address) {
+                        try self.call(.remove, address, perform)
+                        self.holdings[address] = nil
+                    }
                     try self.renew(address, lease, perform)
                     self.announce(address, isLinkUp: isUp, lease, perform)
                 }
@@ -231,6 +237,8 @@ extension AddressReport.State {
         case (_, .refused(let reason)): self = .refused("cannot have \(prefix): \(reason)")
         case (.unavailable, _): break
         case (_, .unavailable(let reason)): self = .unavailable("cannot have \(prefix): \(reason)")
+        case (.failing, _): break
+        case (_, .failing(let reason)): self = .failing("cannot have \(prefix): \(reason)")
         default: self = other
         }
     }

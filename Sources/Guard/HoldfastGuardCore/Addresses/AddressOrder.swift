@@ -27,6 +27,8 @@ package struct AddressReport: Hashable, Sendable {
         case pending
         /// A link or the host's own address is missing, which may pass.
         case unavailable(String)
+        /// A call to the kernel has failed, as it can while an interface or a firewall is being reconfigured.
+        case failing(String)
         /// An address belongs to someone else, or the guard lacks the right to add it.
         case refused(String)
         /// The run has ended, and the host has none of them.
@@ -75,6 +77,7 @@ extension AddressReport {
                 case .unavailable(let reason): (3, reason)
                 case .refused(let reason): (4, reason)
                 case .gone: (5, "")
+                case .failing(let reason): (6, reason)
                 }
             writer.write(kind)
             writer.write(RunDetails.truncated(reason))
@@ -99,6 +102,7 @@ extension AddressReport {
             case (3, let reason): .unavailable(reason)
             case (4, let reason): .refused(reason)
             case (5, _): .gone
+            case (6, let reason): .failing(reason)
             default: throw .unknown
             }
         }

@@ -7,16 +7,20 @@ struct RunAddresses: Hashable, Sendable {
     var missingSince: ClockReading?
     /// The reason that the keeper has given for that.
     var reason: String?
+    /// Whether a link was missing in that time, which also makes the host ineligible.
+    var hasLostLink = false
 
     static let codec = ByteCodec<Self> {
         ByteCodec.addressEntry.write(&$0, $1.entry)
         $0.write($1.missingSince, ByteCodec.moment.write)
         $0.write($1.reason) { $0.write($1) }
+        $0.write($1.hasLostLink)
     } read: { (r) throws(WireFormatError) in
         RunAddresses(
             entry: try ByteCodec.addressEntry.read(&r),
             missingSince: try r.optional(ByteCodec.moment.read),
-            reason: try r.optional(ByteCodec<String>.text(limit: Limits.runMessageBytes).read))
+            reason: try r.optional(ByteCodec<String>.text(limit: Limits.runMessageBytes).read),
+            hasLostLink: try r.bool())
     }
 }
 
@@ -77,7 +81,8 @@ extension GuardStateMachine {
         }
         switch state {
         case .refused(let reason): return self.fence(slot, .addressLost, reason, at: now)
-        case .unavailable(let reason):
+        case .unavailable(let reason), .failing(let reason):
+            if case .unavailable = state { self.addresses[slot]?.hasLostLink = true }
             self.addresses[slot]?.reason = reason
             fallthrough
         case .pending, .gone:
@@ -115,8 +120,9 @@ extension GuardStateMachine {
             guard now.holderElapsed(since: state.missingSince ?? now) >= session.safeDuration else {
                 continue
             }
+            // Only a failure moves a job away from a host that is still eligible (C15).
             // mutant g31LostLinkIsNoFailure: RunExit.Cause.addressLost
-            let cause = RunExit.Cause.fenced
+            let cause: RunExit.Cause = state.hasLostLink ? .fenced : .addressLost
             effects += self.fence(
                 slot, cause, state.reason ?? "hf-address did not add the address in time", at: now)
         }

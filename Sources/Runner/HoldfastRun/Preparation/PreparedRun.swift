@@ -70,7 +70,7 @@ struct PreparedRun {
     /// Waits until hooks and the command can use the run's floating addresses (G30).
     ///
     /// It polls, because the guard sends no notice. The guard ends a run that has waited for a lease term (G31).
-    private static func waitForGuard(toAdd addresses: [IPPrefix]) {
+    static func waitForGuard(toAdd addresses: [IPPrefix]) {
         var milliseconds: UInt32 = 0
         while !addresses.isEmpty, !InterfaceAddress.areFloating(addresses) {
             milliseconds = min(milliseconds + 1, 100)

@@ -92,6 +92,18 @@ extension EndToEndTests {
                 try cluster.expectCommand("holdfast undo account --to 1", status: 1)
                 try Self.waitFor(refusal, in: "holdfast show account", cluster)
 
+                // An operator's revert lowers the role of a revision, and an administrator's undo restores it.
+                let good = Self.apply("patched", "command: [sleep, '1000'], user: root")
+                try cluster.expectCommand(good.replacing("--no-wait", with: ""))
+                let bad = Self.apply(
+                    "patched", "command: ['false'], user: bob, restart: {move_after: 1}",
+                    as: Self.bob)
+                try cluster.expectCommand(
+                    bad.replacing(
+                        "--no-wait", with: "--auto-revert --min-healthy-time 2s --timeout 5s"),
+                    status: 1)
+                try cluster.expectCommand("holdfast undo patched")
+
                 // A job of root does not take over a directory that was made for an operator.
                 try cluster.expectCommand(
                     Self.apply("plant", "\(id), user: bob, state_directory: backup/x", as: Self.bob)

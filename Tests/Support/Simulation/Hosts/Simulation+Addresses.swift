@@ -91,7 +91,10 @@ extension Simulation {
         let term = self.settings.lease.leaseDuration
         if !self.settings.isCalm {
             if self.occurs(3) {
-                self.hosts[host].interface.stuckUntil = self.now + self.random.duration(upTo: term)
+                let duration = self.random.duration(upTo: term * 2)
+                self.hosts[host].interface.stuckUntil = self.now + duration
+                // Then only its lifetime removes an address before the failover.
+                if self.random.chance(0.3) { self.isolate(host, for: duration) }
             }
             if self.occurs(3) {
                 // Every keeper blocks in the kernel, and the guard replaces it.
@@ -216,14 +219,18 @@ extension Simulation {
 
     // MARK: Checks
 
-    /// Checks that only a long fault of its link has ended a run, and that the job does not get the blame.
+    /// Checks that a run has left no address, that only a long fault has ended it, and that the job is not blamed.
     mutating func checkLink(atExitOf name: RunID, _ exit: RunExit, on host: Int) {
         guard self.settings.hasAddresses else { return }
         let fault = self.hosts[host].interface.fault
-        if exit.cause == .addressLost
-            || self.settings.isCalm
-                && fault.end - fault.start <= self.settings.lease.leaseDuration / 2
+        for address in self.hosts[host].interface.launches.removeValue(forKey: name)?.addresses
+            ?? [] where self.hosts[host].interface.has(address, at: self.now)
         {
+            self.checker.fail(
+                .addressIsExclusive, "\(name) has ended, and its host still has \(address)")
+        }
+        let isShort = fault.end - fault.start <= self.settings.lease.leaseDuration / 2
+        if self.settings.isCalm, exit.cause == .addressLost || isShort {
             self.checker.fail(
                 .linkFaultIsHarmless,
                 "\(name) ends as \(exit.cause) after a fault of \(fault.end - fault.start)")
