@@ -16,6 +16,7 @@ type TestingT interface {
 	Helper()
 	Fatalf(format string, arguments ...any)
 	Cleanup(func())
+	Setenv(name, value string)
 }
 
 // StartTestCluster starts a real cluster of one host, and returns its client. It needs the program
@@ -23,6 +24,9 @@ type TestingT interface {
 //
 // The cluster and its data end with the test. Release all locks before that, because a shutdown
 // stops their holders.
+//
+// Meanwhile, the environment selects this cluster for every new client and holdfast command, so that
+// the test cannot reach another one. The test therefore cannot be parallel, but its subtests can.
 func StartTestCluster(t TestingT) *Client {
 	t.Helper()
 	check := func(err error) {
@@ -34,6 +38,11 @@ func StartTestCluster(t TestingT) *Client {
 	directory, err := os.MkdirTemp("/tmp", "holdfast-test.")
 	check(err)
 	t.Cleanup(func() { os.RemoveAll(directory) })
+	t.Setenv("HOLDFAST_SOCKET", directory+"/cluster/h1/holdfast.sock")
+	for _, name := range []string{"HOLDFAST_ADDRESS", "HOLDFAST_CERTIFICATES"} {
+		t.Setenv(name, "")
+		check(os.Unsetenv(name))
+	}
 	command := exec.Command("sh", "-c", testClusterScript, directory)
 	input, err := command.StdinPipe()
 	check(err)
@@ -49,7 +58,7 @@ func StartTestCluster(t TestingT) *Client {
 		input.Close()
 		<-exited
 	})
-	for client := NewClient(directory + "/cluster/h1/holdfast.sock"); pause(ctx); {
+	for client := NewClient(""); pause(ctx); {
 		if lock, err := client.Lock(ctx, "holdfast-test", NotifyOnLost()); err == nil && lock.Unlock() == nil {
 			return client
 		}

@@ -12,7 +12,6 @@ from . import Client, testing
 
 @pytest.fixture(scope="session")
 def holdfast_client() -> Iterator[Client]:
-    """The client of a real cluster of one host, which `HOLDFAST_SOCKET` also names."""
-    with testing.cluster() as client, pytest.MonkeyPatch.context() as patch:
-        patch.setenv("HOLDFAST_SOCKET", client.socket)
+    """The client of a real cluster of one host, which the environment also selects."""
+    with testing.cluster() as client:
         yield client

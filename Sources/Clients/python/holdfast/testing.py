@@ -6,6 +6,7 @@ For pytest, `holdfast.pytest_plugin` has the fixture `holdfast_client`.
 from __future__ import annotations
 
 import contextlib
+import os
 import pathlib
 import subprocess
 import tempfile
@@ -25,14 +26,17 @@ exec holdfast dev --hosts 1 --directory "$0/cluster" >"$0/log" 2>&1"""
 def cluster() -> Iterator[Client]:
     """Starts a cluster, and returns its client. The cluster and its data end with the block.
 
-    Release all locks before that, because a shutdown stops their holders. Raises `Unreachable`
+    Meanwhile, the environment selects this cluster for every new client and `holdfast` command.
+    Release all locks before the end, because a shutdown stops their holders. Raises `Unreachable`
     if the cluster does not start.
     """
     # The path of a socket must be short.
-    with tempfile.TemporaryDirectory(prefix="holdfast-test.", dir="/tmp") as directory:
+    with tempfile.TemporaryDirectory(prefix="holdfast-test.", dir="/tmp") as directory, _selecting(
+        f"{directory}/cluster/h1/holdfast.sock"
+    ):
         process = subprocess.Popen(["sh", "-c", _SCRIPT, directory], stdin=subprocess.PIPE)
         try:
-            client = Client(f"{directory}/cluster/h1/holdfast.sock")
+            client = Client()
             deadline = time.monotonic() + _START_TIMEOUT
             while not _is_ready(client):
                 if process.poll() is not None or time.monotonic() >= deadline:
@@ -43,6 +47,19 @@ def cluster() -> Iterator[Client]:
         finally:
             process.terminate()
             process.communicate(b"\n")
+
+
+@contextlib.contextmanager
+def _selecting(socket: str) -> Iterator[None]:
+    """Overrides every variable that selects a cluster, so that a test cannot reach another one."""
+    names = ("HOLDFAST_SOCKET", "HOLDFAST_ADDRESS", "HOLDFAST_CERTIFICATES")
+    saved = {name: os.environ.pop(name) for name in names if name in os.environ}
+    os.environ["HOLDFAST_SOCKET"] = socket
+    try:
+        yield
+    finally:
+        os.environ.pop("HOLDFAST_SOCKET", None)
+        os.environ.update(saved)
 
 
 def _is_ready(client: Client) -> bool:

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"os/exec"
 	"testing"
 	"time"
 
@@ -34,4 +35,11 @@ func TestLeaderInTestCluster(t *testing.T) {
 	if cancel(); !errors.Is(<-ended, context.Canceled) {
 		t.Fatal("the watch did not end with its context")
 	}
+}
+
+func TestClusterHidesProduction(t *testing.T) {
+	t.Setenv("HOLDFAST_ADDRESS", "ssh://127.0.0.1:1")
+	client := holdfast.StartTestCluster(t)
+	check(exec.Command("holdfast", "kv", "put", "k", "v", "--bucket", "app").Run())
+	must(client.Get(ctx, "app", "k"))
 }
