@@ -22,7 +22,14 @@ extension APIServiceContext {
         then body: @escaping () -> Cancellation
     ) -> Cancellation {
         let restricted = checksHosts ? jobs.filter { !$1.placement.isUnrestricted } : []
-        guard !restricted.isEmpty || jobs.contains(where: { !$0.1.dependencies.isEmpty }) else {
+        // A non-voter may not have known the ports and addresses of the other jobs when it validated these.
+        let validatesAgain =
+            !self.node.isCacheComplete
+            && jobs.contains { $1.port != nil || !$1.placement.addresses.isEmpty }
+        guard
+            validatesAgain || !restricted.isEmpty
+                || jobs.contains(where: { !$0.1.dependencies.isEmpty })
+        else {
             return body()
         }
         var graph = DependencyGraph(jobs)
@@ -36,6 +43,9 @@ extension APIServiceContext {
                     "cannot check whether the jobs could start", onFailure
                 ) {
                     guard !isCancelled else { return }
+                    if validatesAgain, let failure = self.validationFailure(for: jobs) {
+                        return onFailure(failure)
+                    }
                     if let failure = self.interruptionFailure(jobs, in: deployment) {
                         return onFailure(failure)
                     }
