@@ -137,7 +137,7 @@ def script_phases():
             script("pool", f"Tests/Scripts/check-openapi {programs}", ["Tests/Golden/openapi.json"]),
             script("compute", "Tests/Scripts/check-library-docs && Tests/Scripts/check-library-api",
                    ["Tests/Scripts/check-library-api", "units/swift-api.txt"], ("library",)),
-            script("compute", "Tests/Scripts/check-library-example", ["examples/migration"], ())],
+            script("compute", f"Tests/Scripts/check-library-example {programs}", ["examples/migration"])],
     }
 
 

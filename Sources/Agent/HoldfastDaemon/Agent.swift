@@ -546,6 +546,7 @@ package final class APILoopState {
             APIServiceContext(node: node, hostInfo: hostInfo), configuration, portListeners)
         self.ports = ports
         service.attach.ports = ports
+        service.jobs.ports = ports
         let audit = AuditTrail(node: node)
         let policy = HostJobLaunchPolicy(configuration, agentUserID: getuid())
         let prerequisites = PrerequisiteService(service.cluster.context, policy: policy)

@@ -61,6 +61,10 @@ public struct HoldfastError: Error, Hashable, Sendable {
         public static let wouldDeadlock = Code("wouldDeadlock")
         /// A command of the job, such as its reload command, was run and failed.
         public static let commandFailed = Code("commandFailed")
+        /// The job of a `run` has ended, or was not ready in time.
+        ///
+        /// It remains defined, and may still start.
+        public static let notReady = Code("notReady")
         /// The calling task was canceled.
         public static let cancelled = Code("cancelled")
         /// The response could not be decoded.
@@ -116,7 +120,7 @@ extension HoldfastError {
             case 403: .notPermitted
             case 404: exit == .inputOutput ? .lockLost : .notFound
             case 409: exit == .temporary ? .busy : .conflict
-            case 424: .commandFailed
+            case 424: exit == .notRunning ? .notReady : .commandFailed
             case 503: exit == .inputOutput ? .lockLost : .unavailable
             case 504: isMutating ? .outcomeUnknown : .timedOut
             case 500...599: isMutating ? .outcomeUnknown : .unavailable
@@ -142,7 +146,7 @@ extension HoldfastError {
 
     init(_ code: Code, _ failure: APIFailure) {
         self.init(
-            code, outcome: code == .outcomeUnknown ? .unknown : .notCommitted,
+            code, outcome: code == .outcomeUnknown || code == .notReady ? .unknown : .notCommitted,
             message: failure.summary, cause: failure.why, hint: failure.next)
         self.source = .response(failure)
     }

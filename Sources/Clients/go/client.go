@@ -1,5 +1,5 @@
-// Package holdfast offers locks, leader election, values and tasks from the Holdfast agent on this
-// host.
+// Package holdfast offers singleton processes, locks, leader election, values and tasks from the
+// Holdfast agent on this host.
 //
 //	lock, err := holdfast.NewClient("").Lock(ctx, "migrate")
 //	if err != nil {
@@ -126,7 +126,10 @@ func target(query url.Values, segments ...string) string {
 func (c *Client) open(ctx context.Context, method, target string, body fields) (*http.Response, error) {
 	var content []byte
 	if body != nil {
-		content, _ = json.Marshal(body)
+		var err error
+		if content, err = json.Marshal(body); err != nil {
+			return nil, &requestError{ErrInvalidRequest, err, err.Error()}
+		}
 	}
 	request, err := http.NewRequestWithContext(ctx, method, target, bytes.NewReader(content))
 	if err != nil {
@@ -153,7 +156,12 @@ func (c *Client) open(ctx context.Context, method, target string, body fields) (
 
 // call sends a request, and decodes its response into result.
 func (c *Client) call(ctx context.Context, method, target string, body fields, result any) error {
-	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
+	return c.callWaiting(ctx, 0, method, target, body, result)
+}
+
+// callWaiting is like call, for a request that the agent may hold for the duration wait.
+func (c *Client) callWaiting(ctx context.Context, wait time.Duration, method, target string, body fields, result any) error {
+	ctx, cancel := context.WithTimeout(ctx, wait+responseTimeout)
 	defer cancel()
 	response, err := c.open(ctx, method, target, body)
 	if err != nil {

@@ -5,7 +5,8 @@ import (
 	"fmt"
 )
 
-// The kinds of errors, for errors.Is. Nothing was changed, unless the kind is ErrOutcomeUnknown.
+// The kinds of errors, for errors.Is. Nothing was changed, unless the kind is ErrOutcomeUnknown
+// or ErrNotReady.
 var (
 	// ErrUnreachable means that the agent on this host is not running, or does not respond.
 	ErrUnreachable = errors.New("agent unreachable")
@@ -23,6 +24,9 @@ var (
 	ErrInvalidRequest = errors.New("invalid request")
 	// ErrBusy means that another process held the lock until the deadline.
 	ErrBusy = errors.New("lock busy")
+	// ErrNotReady means that the job of Run has ended, or was not ready in time. It remains defined,
+	// and may still start.
+	ErrNotReady = errors.New("job not ready")
 	// ErrLockLost means that the lock was lost, so the work under it may be incomplete.
 	ErrLockLost = errors.New("lock lost")
 )
@@ -61,6 +65,8 @@ func (d errorDocument) err(status int) error {
 		kind = ErrPermissionDenied
 	case status == 404:
 		kind = ErrNotFound
+	case status == 424:
+		kind = ErrNotReady
 	case status == 503 || status == 0:
 		kind = ErrUnavailable
 	case status >= 500:

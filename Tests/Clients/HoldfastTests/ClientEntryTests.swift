@@ -126,21 +126,22 @@ struct ClientEntryTests {
         }
     }
 
-    @Test("A watch reports changes and throws when the agent exits")
+    @Test("A watch reports changes and is stale when the agent exits")
     func watch() async throws {
         try await Self.withClient { server, holdfast in
+            try await holdfast.put("old", "x")
             let changes = try await holdfast.watch(prefix: "")
             try await holdfast.put("k", "v")
-            var seen: [Holdfast.EntryChange] = []
-            let failure = await #expect(throws: HoldfastError.self) {
-                for try await change in changes {
-                    seen.append(change)
-                    server.stop()
-                }
+            let first = try await changes.first { _ in true }
+            #expect(first?.text == "v" && first?.kind == .put)
+            var kinds: [Holdfast.EntryChange.Kind] = []
+            for try await change in try await holdfast.watch(
+                "k", since: first?.index, withState: true
+            ).prefix(2) {
+                kinds.append(change.kind)
+                server.stop()
             }
-            #expect(seen.map(\.text) == ["v"])
-            #expect(seen.first?.kind == .put)
-            #expect(failure?.code == .unreachable)
+            #expect(kinds == [.current, .stale])
             var second = changes.makeAsyncIterator()
             let secondIteration = await #expect(throws: HoldfastError.self) {
                 try await second.next()

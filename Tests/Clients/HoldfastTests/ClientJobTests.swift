@@ -20,15 +20,19 @@ struct ClientJobTests {
     @Test("run creates a job once with the given definition, and whereis finds it")
     func runCreatesJobOnce() async throws {
         try await Self.withClient { server, holdfast in
-            let job = Job(
-                command: ["/bin/sleep", "\"1\" ä"], environment: ["A": "b=c"], directory: "/tmp",
-                user: "app", group: "app", requiredLabels: ["zone": "eu"],
-                preferredLabels: ["disk": "ssd"], restart: .always, startsOnDemand: true,
-                onQuorumLoss: .kill, stopGrace: .milliseconds(2500))
-            // No host has the required label, so this job does not start.
-            #expect(try await holdfast.run("full", job, wait: nil).host == nil)
+            let job: JobDocument = [
+                "command": ["/bin/sleep", "\"1\" ä"], "env": ["A": "b=c"], "directory": "/tmp",
+                "user": "app", "group": "app",
+                "hosts": ["require": ["zone": "eu"], "prefer": ["disk": "ssd"]],
+                "restart": "always", "start": "on-demand",
+                "on_quorum_loss": "kill", "stop": ["grace": "2500ms"],
+            ]
+            let failure = await #expect(throws: HoldfastError.self) {
+                try await holdfast.run("full", job, wait: .zero)
+            }
+            #expect(failure?.code == .notReady && failure?.cause.contains("host") == true)
             let spec = try await holdfast.describe("full").job?.spec()
-            #expect(spec?.command == job.command)
+            #expect(spec?.command == ["/bin/sleep", "\"1\" ä"])
             #expect(spec?.environment.map { "\($0.name):\($0.value)" } == ["A:b=c"])
             #expect(spec?.directory == "/tmp")
             #expect(spec?.user == "app" && spec?.group == "app")
@@ -38,11 +42,10 @@ struct ClientJobTests {
             #expect(spec?.start == .onDemand)
             #expect(spec?.onQuorumLoss == .kill)
             #expect(spec?.stop.grace == .milliseconds(2500))
-            let status = try await holdfast.run("k", Job(command: ["/bin/sleep", "1"]))
-            #expect(status.state == .running)
+            let status = try await holdfast.run("k", ["command": ["/bin/sleep", "1"]])
             #expect(status.host == "h1" && status.pid == 4121)
-            #expect(try status.token == server.call(.getKey, "k").token)
-            #expect(try await holdfast.run("k", Job(command: ["other"])).token == status.token)
+            #expect(try status.token.rawValue == server.call(.getKey, "k").token)
+            #expect(try await holdfast.run("k", ["command": ["other"]]).token == status.token)
             #expect(try await holdfast.whereis("k").pid == status.pid)
             #expect(try await holdfast.keys().map(\.key) == ["full", "k"])
         }
@@ -51,7 +54,7 @@ struct ClientJobTests {
     @Test("A job can be stopped, started, restarted and deleted")
     func lifecycleOperations() async throws {
         try await Self.withClient { _, holdfast in
-            _ = try await holdfast.run("k", Job(command: ["sleep", "1"]))
+            _ = try await holdfast.run("k", ["command": ["sleep", "1"]])
             let stopped = try await holdfast.stop("k")
             #expect(stopped.state == .stopped)
             #expect(stopped.host == nil)
@@ -69,7 +72,7 @@ struct ClientJobTests {
     @Test("whereis sends its start, wait and stale options to the agent")
     func whereisOptions() async throws {
         try await Self.withClient { server, holdfast in
-            _ = try await holdfast.run("k", Job(command: ["sleep", "1"]))
+            _ = try await holdfast.run("k", ["command": ["sleep", "1"]])
             _ = try await holdfast.whereis("k", wait: .seconds(2))
             _ = try await holdfast.whereis("k", startIfNeeded: false)
             #expect(try await holdfast.whereisStale("k").basis == .cached)
@@ -84,7 +87,7 @@ struct ClientJobTests {
     func invalidJob() async throws {
         try await Self.withClient { server, holdfast async throws in
             let failure = await #expect(throws: HoldfastError.self) {
-                try await holdfast.run("k", Job(command: []))
+                try await holdfast.run("k", ["command": []])
             }
             #expect(failure?.code == .invalidRequest)
             #expect(failure?.cause.contains("'command' is empty") == true)

@@ -26,7 +26,7 @@ struct ClientOperationTests {
                 json: #"{"shell": "backup", "schedule": {"cron": "0 2 1 1 *"}}"#)
             let result = try await holdfast.apply([
                 .init(key: "backup", job: job),
-                .init(key: "web", job: Job(command: ["/bin/sleep", "9"]).document),
+                .init(key: "web", job: ["command": ["/bin/sleep", "9"]]),
             ])
             #expect(result.results.map(\.outcome) == [.created, .created])
             #expect(try await holdfast.timers().timers.map(\.key) == ["backup"])
@@ -74,7 +74,7 @@ struct ClientOperationTests {
     @Test("The output of a job is followed, and a stream without 'follow' ends")
     func logsAndEvents() async throws {
         try await Self.withClient { server, holdfast in
-            let token = try await holdfast.run("k", Job(command: ["/bin/sleep", "9"])).token
+            let token = try await holdfast.run("k", ["command": ["/bin/sleep", "9"]]).token.rawValue
             let followed = try await holdfast.logs(of: "k", follow: true)
             server.fakeGuard.write("k", "one\n")
             let part = try await followed.first { !$0.bytes.isEmpty }

@@ -1,5 +1,6 @@
 """Runs one step of the clients' conformance suite. ClientConformance.swift describes the steps."""
 
+import concurrent.futures
 import os
 import subprocess
 import sys
@@ -119,6 +120,23 @@ def task(argument: str) -> None:
     assert client.enqueue("tasks", [argument], key="once").id == first.id
     good, bad = client.wait("tasks", first.id), client.wait("tasks", client.enqueue("tasks", []).id)
     say(good.state, good.exit_status, bad.state, bad.exit_status)
+
+
+def run(key: str, program: str, field: str, seconds: str) -> None:
+    def call(_: int) -> holdfast.Process:
+        process = client.run(key, {"command": [program], field: 8123, "ready": {"tcp": True}}, float(seconds))
+        with process.connect() as connection:
+            assert int(connection.recv(32)) == process.pid
+        return process
+
+    with concurrent.futures.ThreadPoolExecutor(10) as pool:
+        for process in pool.map(call, range(10)):
+            say("process", process.host, process.pid, process.token)
+
+
+def remove(key: str) -> None:
+    assert client.stop(key) and client.delete_job(key)
+    say("removed")
 
 
 def job() -> None:

@@ -2,6 +2,10 @@
 
 import asyncio
 import concurrent.futures
+import os
+import pathlib
+import subprocess
+import sys
 import threading
 import time
 from typing import Callable
@@ -9,6 +13,7 @@ from typing import Callable
 import pytest
 
 import holdfast
+import holdfast.testing
 
 
 def eventually(condition: Callable[[], object]) -> None:
@@ -93,3 +98,43 @@ def test_watch_is_closed_by_another_thread(holdfast_client: holdfast.Client) -> 
     assert next(watch) is holdfast.State.CURRENT
     threading.Timer(0.1, watch.close).start()
     assert list(watch) == []
+
+
+def test_cluster_hides_production(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("HOLDFAST_ADDRESS", "ssh://127.0.0.1:1")
+    with holdfast.testing.cluster() as client:
+        subprocess.run(["holdfast", "kv", "put", "k", "v", "--bucket", "app"], check=True)
+        assert client.get("app", "k")
+    assert os.environ["HOLDFAST_ADDRESS"] == "ssh://127.0.0.1:1"
+
+
+def test_run_with_socket(holdfast_client: holdfast.Client, tmp_path: pathlib.Path) -> None:
+    program = """import pathlib, socket
+pathlib.Path("w.sock").unlink(missing_ok=True)
+server = socket.create_server("w.sock", family=socket.AF_UNIX)
+while True:
+    try: server.accept()[0].sendall(b"hello")
+    except OSError: pass"""
+    spec = {"command": [sys.executable, "-c", program], "directory": str(tmp_path),
+            "socket": {"path": "w.sock", "idle_timeout": "1s"}, "start": "on-demand"}
+    first = holdfast_client.run("worker", spec)
+    with first.connect(30) as connection:
+        assert connection.recv(9) == b"hello"
+    eventually(lambda: holdfast_client.whereis("worker") is None)
+    assert holdfast_client.run("worker", spec).token > first.token
+
+
+def test_run_waits_for_stopping_process(holdfast_client: holdfast.Client) -> None:
+    spec = {"shell": "trap '' TERM; exec sleep 60", "ready": {"after": "200ms"}, "stop": {"grace": "2s"}}
+    first = holdfast_client.run("slow", spec)
+    assert not holdfast_client.stop("slow", 0)
+    assert holdfast_client.run("slow", spec).token > first.token
+
+
+def test_run_keeps_restart_delay(holdfast_client: holdfast.Client, tmp_path: pathlib.Path) -> None:
+    spec = {"shell": f"echo >>{tmp_path}/runs; exit 1", "ready": "notify", "restart": {"delay": "1m", "max_delay": "1m"}}
+    for _ in range(3):
+        with pytest.raises(holdfast.NotReady):
+            holdfast_client.run("broken", spec, 0.5)
+        eventually((tmp_path / "runs").exists)
+    assert (tmp_path / "runs").read_text() == "\n"

@@ -135,10 +135,9 @@ extension JobService {
                 admission.admit(
                     .jobs([key], in: self.node.cache), for: request, else: "cannot run '\(key)'"
                 ) {
+                    let run = request[.requireReady] ? self.runUntilReady : self.run
                     request.cancelOnDisconnect(
-                        self.run(
-                            key, job, wait: request[.wait], auditor: request.auditor,
-                            self.reply(to: request)))
+                        run(key, job, request[.wait], request.auditor, self.reply(to: request)))
                 }
             }
         }

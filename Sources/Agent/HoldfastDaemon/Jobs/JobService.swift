@@ -24,7 +24,9 @@ final class JobService {
     private static let maxKeysPerPage = 1024
 
     let context: APIServiceContext
-    private let waiters: KeyStateWaiters
+    let waiters: KeyStateWaiters
+    /// The proxy of the jobs' ports, which `run` waits for.
+    var ports: JobPortProxyController?
     private let relay: LogRelay
     var node: APILoopNodeClient { self.context.node }
 

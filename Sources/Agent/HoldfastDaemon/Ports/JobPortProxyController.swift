@@ -249,6 +249,48 @@ final class JobPortProxyController {
         }
     }
 
+    /// Waits briefly until this host listens on a job's port or socket, and passes on its address or the problem.
+    ///
+    /// Both are `nil` on a host that serves no ports.
+    func awaitEndpoint(
+        of key: Key, attempts: Int = 100,
+        _ completion: @escaping (_ endpoint: String?, _ problem: String?) -> Void
+    ) {
+        guard self.context.hostInfo.security != nil, !self.node.cache.isWitness(self.node.host)
+        else { return completion(nil, nil) }
+        guard let published = self.node.cache.ports[key] else {
+            return completion(nil, "it has just been changed")
+        }
+        let problem = "\(self.node.host) cannot listen on \(published.port.name)"
+        guard let address = try? self.listenAddress(of: published.port) else {
+            return completion(nil, "\(problem): the path is too long")
+        }
+        // A non-voter would otherwise learn of the port with the next list.
+        self.portsFromVoter?[key] = published
+        self.portListeners.eventLoop.submit { [box = self.portListeners] in
+            (
+                box.value?.isListening(for: key, at: address) != false,
+                box.value?.listenErrors.first { $0.key == key }?.why
+            )
+        }.hop(to: self.node.loop).assumeIsolated().whenSuccess { isListening, why in
+            if isListening {
+                let ip =
+                    address.ipAddress.map { ["0.0.0.0": "127.0.0.1", "::": "::1"][$0] ?? $0 } ?? ""
+                return completion(
+                    address.pathname ?? (ip.contains(":") ? "[\(ip)]" : ip)
+                        + ":\(address.port ?? 0)",
+                    nil)
+            }
+            guard attempts > 0 else {
+                return completion(nil, problem + (why.map { ": \($0)" } ?? " yet"))
+            }
+            self.scheduleUpdate()
+            self.node.loop.assumeIsolated().scheduleTask(in: .milliseconds(20)) {
+                self.awaitEndpoint(of: key, attempts: attempts - 1, completion)
+            }
+        }
+    }
+
     // MARK: Routes
 
     private func scheduleUpdate() {

@@ -87,6 +87,7 @@ package final class JobPortListeners {
     private var listeners: [Binding: EventLoopFuture<any Channel>] = [:]
     /// The sockets that are open, opening, or waiting for a retry, without their companions.
     private var wanted: Set<Binding> = []
+    private var opened: Set<Binding> = []
     /// The companions of the sockets that are open.
     private var companions: [Binding: Binding] = [:]
     private var errors: [Binding: String] = [:]
@@ -130,7 +131,13 @@ package final class JobPortListeners {
         for binding in Array(self.companions.values) + Array(wanted) { self.open(binding) }
     }
 
+    /// Returns whether the main port of a job accepts connections at an address.
+    package func isListening(for key: Key, at address: SocketAddress) -> Bool {
+        self.opened.contains(Binding(key: key, port: PortProxy.mainPort, address: address))
+    }
+
     private func close(_ binding: Binding) {
+        self.opened.remove(binding)
         self.errors[binding] = nil
         self.listeners.removeValue(forKey: binding)?.whenSuccess { [sockets = self.sockets] in
             sockets.close($0)
@@ -156,6 +163,7 @@ package final class JobPortListeners {
     }
 
     private func didOpen(_ binding: Binding) {
+        self.opened.insert(binding)
         if binding.address.pathname != nil { self.applyPolicy(of: binding.key) }
         // Only now, because ::1 would take the `localhost` clients of a program that has the port
         // at 127.0.0.1.

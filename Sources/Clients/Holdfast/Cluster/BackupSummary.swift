@@ -2,15 +2,15 @@ internal import HoldfastAPI
 internal import HoldfastCore
 
 /// The description of a complete, valid backup.
-public struct BackupSummary: Hashable, Sendable {
+package struct BackupSummary: Hashable, Sendable {
     /// The name of the cluster.
-    public var cluster: String
+    package var cluster: String
     /// The cluster time at which the backup was created, in RFC 3339 format.
-    public var time: String
+    package var time: String
     /// The number of records in the backup.
-    public var recordCount: UInt64
+    package var recordCount: UInt64
     /// The size of the backup file in bytes.
-    public var byteCount: Int
+    package var byteCount: Int
 
     init(_ reader: BackupReader) {
         self.cluster = reader.header?.name ?? ""

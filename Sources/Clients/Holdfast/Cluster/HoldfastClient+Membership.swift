@@ -1,11 +1,11 @@
-public import HoldfastAPI
+package import HoldfastAPI
 
 /// Operations on the hosts and voters of the cluster.
 extension HoldfastClient {
     /// Lists the hosts of the cluster, as seen from the local host.
     ///
     /// - Throws: ``HoldfastError/Code/unreachable`` if no agent is running.
-    public func hosts() async throws(HoldfastError) -> HostList {
+    package func hosts() async throws(HoldfastError) -> HostList {
         try await self.call(EndpointRequest(.listHosts))
     }
 
@@ -14,7 +14,7 @@ extension HoldfastClient {
     /// - Throws: ``HoldfastError/Code/conflict`` if the host already belongs to a cluster;
     ///   ``HoldfastError/Code/invalidRequest`` if `name` is invalid.
     @discardableResult
-    public func createCluster(_ name: String) async throws(HoldfastError) -> MembershipDocument {
+    package func createCluster(_ name: String) async throws(HoldfastError) -> MembershipDocument {
         try await self.call(EndpointRequest(.createCluster).with(.newClusterName, name))
     }
 
@@ -29,7 +29,7 @@ extension HoldfastClient {
     /// - Returns: The invitation, whose text is a secret.
     /// - Throws: ``HoldfastError/Code/conflict`` if no member listens for other hosts;
     ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
-    public func invite(
+    package func invite(
         uses: Int? = nil, for validity: Duration? = nil, host: String? = nil,
         replacing replaced: String? = nil, accepting invitation: String? = nil
     ) async throws(HoldfastError) -> InvitationDocument {
@@ -43,7 +43,7 @@ extension HoldfastClient {
     ///
     /// - Throws: ``HoldfastError/Code/unavailable`` if there is no quorum.
     @discardableResult
-    public func revokeInvitations() async throws(HoldfastError) -> MembershipDocument {
+    package func revokeInvitations() async throws(HoldfastError) -> MembershipDocument {
         try await self.call(EndpointRequest(.revokeInvitations))
     }
 
@@ -57,7 +57,7 @@ extension HoldfastClient {
     ///   ``HoldfastError/Code/conflict`` or ``HoldfastError/Code/busy`` if the cluster does not
     ///   admit the host.
     @discardableResult
-    public func join(
+    package func join(
         _ invitation: String? = nil, at address: String? = nil, replacing replaced: String? = nil,
         asWitness: Bool = false
     ) async throws(HoldfastError) -> MembershipDocument {
@@ -71,7 +71,7 @@ extension HoldfastClient {
     ///
     /// - Throws: ``HoldfastError/Code/unavailable`` if there is no quorum.
     @discardableResult
-    public func rotateKey() async throws(HoldfastError) -> MembershipDocument {
+    package func rotateKey() async throws(HoldfastError) -> MembershipDocument {
         try await self.call(EndpointRequest(.rotateKey))
     }
 
@@ -84,7 +84,7 @@ extension HoldfastClient {
     /// - Throws: ``HoldfastError/Code/conflict`` if `cluster` is missing or wrong;
     ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
     @discardableResult
-    public func leave(destroying cluster: String? = nil) async throws(HoldfastError)
+    package func leave(destroying cluster: String? = nil) async throws(HoldfastError)
         -> MembershipDocument
     {
         try await self.call(EndpointRequest(.leave).with(.destroy, cluster))
@@ -96,14 +96,14 @@ extension HoldfastClient {
     ///   be removed, for example because it is still running; ``HoldfastError/Code/unavailable`` if
     ///   there is no quorum.
     @discardableResult
-    public func removeHost(_ host: String) async throws(HoldfastError) -> MembershipDocument {
+    package func removeHost(_ host: String) async throws(HoldfastError) -> MembershipDocument {
         try await self.call(EndpointRequest(.removeHost, host))
     }
 
     /// Returns the members and the voters of the cluster.
     ///
     /// - Throws: ``HoldfastError/Code/unreachable`` if no agent is running.
-    public func voters() async throws(HoldfastError) -> MembershipDocument {
+    package func voters() async throws(HoldfastError) -> MembershipDocument {
         try await self.call(EndpointRequest(.listVoters))
     }
 
@@ -112,7 +112,7 @@ extension HoldfastClient {
     /// - Throws: ``HoldfastError/Code/invalidRequest`` unless `count` is 1, 3, 5 or 7;
     ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
     @discardableResult
-    public func setVoterCount(_ count: Int) async throws(HoldfastError) -> MembershipDocument {
+    package func setVoterCount(_ count: Int) async throws(HoldfastError) -> MembershipDocument {
         try await self.call(EndpointRequest(.setVoterCount).with(.voterCount, count))
     }
 
@@ -122,7 +122,7 @@ extension HoldfastClient {
     ///
     /// - Throws: ``HoldfastError/Code/unavailable`` if there is no quorum.
     @discardableResult
-    public func setVoterReplacementDelay(_ delay: Duration?) async throws(HoldfastError)
+    package func setVoterReplacementDelay(_ delay: Duration?) async throws(HoldfastError)
         -> MembershipDocument
     {
         try await self.call(
@@ -137,7 +137,7 @@ extension HoldfastClient {
     /// - Throws: ``HoldfastError/Code/conflict`` if the host is not a member;
     ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
     @discardableResult
-    public func drain(_ host: String, for duration: Duration? = nil) async throws(HoldfastError)
+    package func drain(_ host: String, for duration: Duration? = nil) async throws(HoldfastError)
         -> MembershipDocument
     {
         try await self.call(EndpointRequest(.drainHost, host).with(.drainDuration, duration))
@@ -148,7 +148,7 @@ extension HoldfastClient {
     /// - Throws: ``HoldfastError/Code/conflict`` if the host is not a member;
     ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
     @discardableResult
-    public func undrain(_ host: String) async throws(HoldfastError) -> MembershipDocument {
+    package func undrain(_ host: String) async throws(HoldfastError) -> MembershipDocument {
         try await self.call(EndpointRequest(.undrainHost, host))
     }
 
@@ -158,7 +158,8 @@ extension HoldfastClient {
     ///
     /// - Throws: ``HoldfastError/Code/unavailable`` if there is no quorum.
     @discardableResult
-    public func balance(dryRun: Bool = false) async throws(HoldfastError) -> RebalancePlanDocument {
+    package func balance(dryRun: Bool = false) async throws(HoldfastError) -> RebalancePlanDocument
+    {
         try await self.call(EndpointRequest(dryRun ? .previewBalance : .balance))
     }
 }

@@ -1,4 +1,4 @@
-public import HoldfastAPI
+package import HoldfastAPI
 
 /// Backup, restore and recovery from the permanent loss of a quorum.
 extension HoldfastClient {
@@ -11,7 +11,7 @@ extension HoldfastClient {
     /// - Throws: ``HoldfastError/Code/unavailable`` if there is no quorum or the transfer is
     ///   interrupted; ``HoldfastError/Code/invalidResponse`` if the data is invalid; any error that
     ///   `receive` throws.
-    public func backup(_ receive: ([UInt8]) throws -> Void) async throws -> BackupSummary {
+    package func backup(_ receive: ([UInt8]) throws -> Void) async throws -> BackupSummary {
         let response = try await self.open(Request(EndpointRequest(.backup), timeout: self.timeout))
         response.exchange.setTimeout(nil)
         var reader = BackupReader()
@@ -59,7 +59,7 @@ extension HoldfastClient {
     /// - Throws: ``HoldfastError/Code/conflict`` if the local host belongs to a cluster;
     ///   ``HoldfastError/Code/invalidRequest`` if the backup is invalid.
     @discardableResult
-    public func uploadBackup(_ bytes: [UInt8], at offset: Int) async throws(HoldfastError)
+    package func uploadBackup(_ bytes: [UInt8], at offset: Int) async throws(HoldfastError)
         -> RestoreProgressDocument
     {
         try await self.call(EndpointRequest(.uploadBackup, bytes: bytes).with(.offset, offset))
@@ -73,7 +73,7 @@ extension HoldfastClient {
     /// - Throws: ``HoldfastError/Code/conflict`` if the local host belongs to a cluster;
     ///   ``HoldfastError/Code/invalidRequest`` if the upload is incomplete.
     @discardableResult
-    public func restoreCluster(_ name: String, above token: FencingToken? = nil)
+    package func restoreCluster(_ name: String, above token: FencingToken? = nil)
         async throws(HoldfastError) -> MembershipDocument
     {
         try await self.call(
@@ -85,7 +85,7 @@ extension HoldfastClient {
     ///
     /// - Throws: ``HoldfastError/Code/busy`` if one of `hosts` still responds;
     ///   ``HoldfastError/Code/conflict`` if no recovery is needed or possible.
-    public func previewRecovery(without hosts: [String], above token: FencingToken? = nil)
+    package func previewRecovery(without hosts: [String], above token: FencingToken? = nil)
         async throws(HoldfastError) -> RecoveryPreviewDocument
     {
         try await self.call(
@@ -102,7 +102,7 @@ extension HoldfastClient {
     ///   ``HoldfastError/Code/conflict`` if no recovery is needed or possible, or the name is
     ///   wrong.
     @discardableResult
-    public func recover(without hosts: [String], cluster: String, above token: FencingToken? = nil)
+    package func recover(without hosts: [String], cluster: String, above token: FencingToken? = nil)
         async throws(HoldfastError) -> MembershipDocument
     {
         try await self.call(

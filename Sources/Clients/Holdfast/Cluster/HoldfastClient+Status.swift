@@ -1,11 +1,11 @@
-public import HoldfastAPI
+package import HoldfastAPI
 
 /// Cluster status and events.
 extension HoldfastClient {
     /// Returns the status of the cluster with the local host's problems, lease and job counts.
     ///
     /// - Throws: ``HoldfastError/Code/unreachable`` if no agent is running.
-    public func status() async throws(HoldfastError) -> StatusDocument {
+    package func status() async throws(HoldfastError) -> StatusDocument {
         try await self.call(EndpointRequest(.status))
     }
 
@@ -19,7 +19,7 @@ extension HoldfastClient {
     ///   - auditOnly: Whether to list only the audit trail.
     /// - Returns: The events, and the index after which ``events(since:)`` continues.
     /// - Throws: ``HoldfastError/Code/invalidRequest`` if an argument is invalid.
-    public func eventHistory(
+    package func eventHistory(
         of key: String? = nil, from time: String? = nil, before index: UInt64? = nil,
         count: Int? = nil, auditOnly: Bool = false
     ) async throws(HoldfastError) -> EventList {
@@ -37,7 +37,7 @@ extension HoldfastClient {
     ///   first, if the host still retains them.
     /// - Returns: A sequence of events that can be iterated once.
     /// - Throws: ``HoldfastError/Code/unreachable`` if no agent is running.
-    public func events(
+    package func events(
         since index: UInt64? = nil
     ) async throws(HoldfastError) -> Updates<EventDocument> {
         try await self.stream(EndpointRequest(.followEvents).with(.sinceIndex, index)) { $0 }

@@ -1,6 +1,5 @@
 public import HoldfastAPI
 internal import HoldfastJSON
-internal import Synchronization
 
 /// A change to a key-value entry, as reported by a watch.
 public struct EntryChange: Hashable, Sendable {
@@ -51,20 +50,5 @@ public struct EntryChange: Hashable, Sendable {
         self.value = try document.base64.map([UInt8].init(base64:))
         self.reason = document.reason
         self.missedCount = document.missed ?? 0
-    }
-
-    /// Returns a function that converts the events of one watch, and drops unknown kinds and repeated states.
-    static func decoder() -> @Sendable (EntryEventDocument) throws -> EntryChange? {
-        let lastState = Mutex<Kind?>(nil)
-        return { event in
-            switch event.kind {
-            case .unknown: return nil
-            case .skipped, .current, .stale:
-                let previous = lastState.withLock { exchange(&$0, with: event.kind) }
-                guard previous != event.kind || event.kind == .skipped else { return nil }
-            case .put, .deleted, .ended, .present: break
-            }
-            return try EntryChange(event)
-        }
     }
 }

@@ -183,7 +183,8 @@ extension HoldfastClient {
 
     /// Streams the changes to one entry, in order.
     ///
-    /// The stream covers every change after this method returns.
+    /// The stream covers every change after this method returns. If the agent restarts, or is silent for five seconds,
+    /// the watch connects again and resumes. It reports `skipped` if changes were lost meanwhile.
     ///
     ///     for try await change in try await holdfast.watch("leader") {
     ///         print(change.text ?? "no leader")
@@ -195,22 +196,21 @@ extension HoldfastClient {
     ///   - index: The index of the last change already seen on this host. Later changes are
     ///     replayed first. If they are no longer available, the stream reports a `skipped` event.
     ///   - withState: Whether to start with the current values unless `index` is given, and to report
-    ///     `current` when they are complete and `stale` when this host is cut off.
+    ///     `current` when they are complete and `stale` when this host is cut off or its agent is down.
     /// - Returns: A sequence of changes that can be iterated once.
     /// - Throws: ``HoldfastError/Code/invalidRequest`` if an argument is invalid.
     public func watch(
         _ key: String, in bucket: String = Self.defaultBucket, since index: String? = nil,
         withState: Bool = false
     ) async throws(HoldfastError) -> Updates<EntryChange> {
-        try await self.stream(
-            EndpointRequest(.watchEntry, bucket, key).with(.sinceID, index).with(
-                .withState, withState),
-            EntryChange.decoder())
+        try await self.watch(since: index, withState: withState) {
+            EndpointRequest(.watchEntry, bucket, key)
+        }
     }
 
     /// Streams the changes to all entries whose keys have a prefix.
     ///
-    /// Changes are ordered per key.
+    /// Changes are ordered per key. The watch resumes like that of one entry.
     ///
     /// - Parameters:
     ///   - prefix: The key prefix. An empty prefix watches the whole bucket.
@@ -218,16 +218,15 @@ extension HoldfastClient {
     ///   - index: The index of the last change already seen on this host. Later changes are
     ///     replayed first.
     ///   - withState: Whether to start with the current values unless `index` is given, and to report
-    ///     `current` when they are complete and `stale` when this host is cut off.
+    ///     `current` when they are complete and `stale` when this host is cut off or its agent is down.
     /// - Returns: A sequence of changes that can be iterated once.
     /// - Throws: ``HoldfastError/Code/invalidRequest`` if an argument is invalid.
     public func watch(
         prefix: String, in bucket: String = Self.defaultBucket, since index: String? = nil,
         withState: Bool = false
     ) async throws(HoldfastError) -> Updates<EntryChange> {
-        try await self.stream(
-            EndpointRequest(.watchBucket, bucket).with(.prefix, prefix).with(.sinceID, index).with(
-                .withState, withState),
-            EntryChange.decoder())
+        try await self.watch(since: index, withState: withState) {
+            EndpointRequest(.watchBucket, bucket).with(.prefix, prefix)
+        }
     }
 }

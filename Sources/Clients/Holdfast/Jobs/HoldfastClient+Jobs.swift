@@ -75,28 +75,32 @@ extension HoldfastClient {
     ///
     /// - Throws: ``HoldfastError/Code/notFound`` if the job does not exist and has no revisions;
     ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
-    public func revisions(of key: String) async throws(HoldfastError) -> JobRevisionList {
+    package func revisions(of key: String) async throws(HoldfastError) -> JobRevisionList {
         try await self.call(EndpointRequest(.listRevisions, key))
     }
 
-    /// Defines a job and starts it on one host of the cluster.
+    /// Returns the process of a key once it is ready, and starts it from `job` if there is none.
     ///
-    /// If a job with this key already exists, the call only returns its status.
+    /// Any number of callers on any hosts get the same process. One that exists keeps its own definition.
+    ///
+    ///     let worker = try await holdfast.run("worker/7", ["command": ["/opt/shop/worker"], "port": 8007])
     ///
     /// - Parameters:
     ///   - key: The key of the job, 1 to 255 bytes without control characters.
-    ///   - job: The job definition.
-    ///   - wait: How long to wait for the job to be ready, up to one hour. `nil` does not wait.
-    /// - Returns: The status of the job when the wait ends.
-    /// - Throws: ``HoldfastError/Code/invalidRequest`` if the definition is invalid;
-    ///   ``HoldfastError/Code/conflict`` if the key belongs to a lock, a queue or a job from a jobs
+    ///   - job: The fields of a job in a jobs file, except `schedule`. See ``JobValue``.
+    ///   - wait: How long to wait for the job to be ready, up to one hour.
+    /// - Returns: The location of the process, and where to connect to it.
+    /// - Throws: ``HoldfastError/Code/invalidRequest``, with the name of the field, if the definition is invalid;
+    ///   ``HoldfastError/Code/notReady`` if the job has ended or the wait is over;
+    ///   ``HoldfastError/Code/conflict`` if the key belongs to a lock, a queue or a stopped job from a jobs
     ///   file; ``HoldfastError/Code/unavailable`` if there is no quorum.
-    public func run(
-        _ key: String, _ job: Job, wait: Duration? = .seconds(30)
-    ) async throws(HoldfastError) -> KeyDocument {
+    public func run(_ key: String, _ job: JobDocument, wait: Duration = .seconds(30))
+        async throws(HoldfastError) -> JobProcess
+    {
         try await self.call(
-            EndpointRequest(.runJob, key, body: job.document).with(.wait, wait?.clampedTimeout)
-        )
+            EndpointRequest(.runJob, key, body: job).with(.wait, wait.clampedTimeout).with(
+                .requireReady, true)
+        ) { try JobProcess($0) }
     }
 
     /// Starts an existing job.
@@ -157,7 +161,7 @@ extension HoldfastClient {
     ///   ``HoldfastError/Code/conflict`` if it cannot move, or the host cannot take it;
     ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
     @discardableResult
-    public func move(
+    package func move(
         _ key: String, to host: String? = nil, wait: Duration? = .seconds(30)
     ) async throws(HoldfastError) -> KeyDocument {
         try await self.call(
@@ -225,7 +229,7 @@ extension HoldfastClient {
     /// The result lists the keys that do not exist and the deletions that failed.
     ///
     /// - Throws: ``HoldfastError/Code/invalidRequest`` if a key is invalid or repeated.
-    public func deleteJobs(_ keys: [String]) async throws(HoldfastError) -> BulkJobDeletionResult {
+    package func deleteJobs(_ keys: [String]) async throws(HoldfastError) -> BulkJobDeletionResult {
         try await self.call(EndpointRequest(.deleteJobs, body: BulkJobDeletionRequest(keys: keys)))
     }
 

@@ -77,7 +77,7 @@ extension HoldfastClient {
     /// - Throws: ``HoldfastError/Code/notFound`` if the lock does not exist;
     ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
     @discardableResult
-    public func breakLock(_ key: String, token: FencingToken, wait: Duration? = nil)
+    package func breakLock(_ key: String, token: FencingToken, wait: Duration? = nil)
         async throws(HoldfastError) -> KeyDocument
     {
         try await self.call(
@@ -93,7 +93,7 @@ extension HoldfastClient {
     /// - Throws: ``HoldfastError/Code/notFound`` if the lock does not exist;
     ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
     @discardableResult
-    public func clearLockQueue(_ key: String, wait: Duration? = nil) async throws(HoldfastError)
+    package func clearLockQueue(_ key: String, wait: Duration? = nil) async throws(HoldfastError)
         -> KeyDocument
     {
         try await self.call(EndpointRequest(.clearLockQueue, key).with(.wait, wait?.clampedTimeout))

@@ -5,7 +5,7 @@ extension HoldfastClient {
     /// Lists the scheduled jobs, sorted by the time of their next run.
     ///
     /// - Throws: ``HoldfastError/Code/unreachable`` if no agent is running.
-    public func timers() async throws(HoldfastError) -> ScheduledJobList {
+    package func timers() async throws(HoldfastError) -> ScheduledJobList {
         try await self.call(EndpointRequest(.listTimers))
     }
 
@@ -15,7 +15,7 @@ extension HoldfastClient {
     ///
     /// - Throws: ``HoldfastError/Code/notFound`` if the job does not exist;
     ///   ``HoldfastError/Code/conflict`` if it has no schedule.
-    public func nextTicks(of key: String, count: Int = 10) async throws(HoldfastError)
+    package func nextTicks(of key: String, count: Int = 10) async throws(HoldfastError)
         -> UpcomingTickList
     {
         try await self.call(EndpointRequest(.nextTicks, key).with(.tickCount, count))
@@ -51,7 +51,7 @@ extension HoldfastClient {
     ///
     /// - Throws: ``HoldfastError/Code/invalidRequest`` if `since` is invalid;
     ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
-    public func auditSchedules(since: String? = nil) async throws(HoldfastError)
+    package func auditSchedules(since: String? = nil) async throws(HoldfastError)
         -> ScheduleAuditDocument
     {
         try await self.call(EndpointRequest(.auditSchedules).with(.auditSince, since))
@@ -103,7 +103,7 @@ extension HoldfastClient {
     ///   ``HoldfastError/Code/conflict`` if it has no held tick; ``HoldfastError/Code/unavailable``
     ///   if there is no quorum.
     @discardableResult
-    public func acknowledgeTick(of key: String, runAgain: Bool = false) async throws(HoldfastError)
+    package func acknowledgeTick(of key: String, runAgain: Bool = false) async throws(HoldfastError)
         -> ScheduledJobDocument
     {
         try await self.call(EndpointRequest(.acknowledgeTick, key).with(.again, runAgain))

@@ -1,4 +1,4 @@
-public import HoldfastAPI
+package import HoldfastAPI
 internal import HoldfastJSON
 
 /// A named, cluster-wide counter that allocates the lowest unused numbers, starting at 1.
@@ -91,7 +91,7 @@ public struct NumberSequence: Sendable {
     ///   ``HoldfastError/Code/invalidRequest`` if `max` is below `start`;
     ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
     @discardableResult
-    public func create(start: UInt64 = 1, max: UInt64? = nil) async throws(HoldfastError)
+    package func create(start: UInt64 = 1, max: UInt64? = nil) async throws(HoldfastError)
         -> IDSequenceDocument
     {
         try await self.client.call(
@@ -107,7 +107,7 @@ public struct NumberSequence: Sendable {
     ///   ``HoldfastError/Code/conflict`` if it is not agreed, is held, or is used by a job;
     ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
     @discardableResult
-    public func delete() async throws(HoldfastError) -> IDSequenceDocument {
+    package func delete() async throws(HoldfastError) -> IDSequenceDocument {
         try await self.client.call(EndpointRequest(.deleteSequence, self.name))
     }
 
@@ -119,7 +119,8 @@ public struct NumberSequence: Sendable {
     /// - Throws: ``HoldfastError/Code/conflict`` if the sequence is not agreed;
     ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
     @discardableResult
-    public func resume(after number: UInt64) async throws(HoldfastError) -> SequenceNumberDocument {
+    package func resume(after number: UInt64) async throws(HoldfastError) -> SequenceNumberDocument
+    {
         try await self.client.call(
             EndpointRequest(.resumeSequence, self.name).with(.highestInUse, text: String(number)))
     }
@@ -161,7 +162,8 @@ extension HoldfastClient {
     /// Describes all sequences, or only the sequence `name`, as seen from the local host.
     ///
     /// - Throws: ``HoldfastError/Code/notFound`` if no sequence has this name.
-    public func sequences(named name: String? = nil) async throws(HoldfastError) -> IDSequenceList {
+    package func sequences(named name: String? = nil) async throws(HoldfastError) -> IDSequenceList
+    {
         try await self.call(
             name.map { EndpointRequest(.getSequence, $0) } ?? EndpointRequest(.listSequences))
     }

@@ -4,9 +4,10 @@ internal import Synchronization
 /// An asynchronous stream of updates from the agent, such as cluster events or changes to entries.
 ///
 /// A stream of job output returns `nil` at the end of the output. Any other stream returns `nil`
-/// only when the task is canceled. A stream throws if the agent exits, or if the reader falls
-/// several megabytes behind and the agent disconnects it. The connection stays open while the
-/// sequence or its iterator exists. The sequence can be iterated only once.
+/// only when the task is canceled. Except for a watch, which resumes, a stream throws
+/// if the agent exits, or if the reader falls
+/// several megabytes behind and the agent disconnects it. The connection stays open until the
+/// iterator, or a sequence without one, is released. The sequence can be iterated only once.
 public struct Updates<Element: Sendable>: AsyncSequence, Sendable {
     /// The type of error that iteration throws.
     public typealias Failure = HoldfastError
@@ -18,10 +19,11 @@ public struct Updates<Element: Sendable>: AsyncSequence, Sendable {
         _ transform: @escaping @Sendable (Document) throws -> Element?
     ) {
         let hasEvents = if case .events = endpoint.response { true } else { false }
-        self.source = Source(response, hasEvents: hasEvents) { data throws(HoldfastError) in
-            try response.decode(data, transform)
-        }
+        self.init(
+            ResponseUpdateReader(response: response, hasEvents: hasEvents, transform: transform))
     }
+
+    init(_ reader: some UpdateReader<Element>) { self.source = Source(reader) }
 
     /// Calls `body` with each update, and returns when the agent ends the stream in an orderly way.
     ///
@@ -35,27 +37,18 @@ public struct Updates<Element: Sendable>: AsyncSequence, Sendable {
     ///
     /// Only the first iterator works, and any later one throws.
     public func makeAsyncIterator() -> Iterator {
-        let isFirst = self.source.hasIterator.withLock { hasIterator in
-            defer { hasIterator = true }
-            return !hasIterator
-        }
-        return Iterator(source: self.source, isFirst: isFirst)
+        Iterator(reader: self.source.reader.withLock { $0.take() })
     }
 
     /// An iterator over updates.
     ///
     /// Use it from one task at a time.
     public struct Iterator: AsyncIteratorProtocol {
-        private let source: Source
-        private let isFirst: Bool
-        private var response: HTTPResponseBodyReader
+        /// The reader, which only the first iterator gets.
+        private var reader: (any UpdateReader<Element>)?
         private var isFinished = false
 
-        fileprivate init(source: Source, isFirst: Bool) {
-            self.source = source
-            self.isFirst = isFirst
-            self.response = source.response
-        }
+        fileprivate init(reader: (any UpdateReader<Element>)?) { self.reader = reader }
 
         /// Returns the next update, or `nil` if the stream has ended or the task is canceled.
         ///
@@ -65,13 +58,12 @@ public struct Updates<Element: Sendable>: AsyncSequence, Sendable {
             guard !self.isFinished else { return nil }
             do throws(HoldfastError) {
                 if let element = try await self.read() { return element }
-                // A stream of events has no regular end.
-                if self.source.hasEvents { throw self.response.error(.truncated) }
+                if let error = self.reader?.endError { throw error }
                 self.isFinished = true
                 return nil
             } catch {
                 self.isFinished = true
-                self.response.exchange.close()
+                self.reader?.close()
                 guard error.code != .cancelled else { return nil }
                 throw error
             }
@@ -89,37 +81,52 @@ public struct Updates<Element: Sendable>: AsyncSequence, Sendable {
 
         /// Returns the next update, or `nil` at the end of the response.
         fileprivate mutating func read() async throws(HoldfastError) -> Element? {
-            guard self.isFirst else {
+            guard self.reader != nil else {
                 throw HoldfastError(
                     .invalidRequest, message: "cannot read the updates",
                     cause: "this sequence is already being iterated",
                     hint: "create a new sequence for each iteration")
             }
-            while let data =
-                try await self.source.hasEvents
-                ? self.response.nextEvent() : self.response.nextLine()
-            {
-                // A document without an element is skipped.
-                if let element = try self.source.decode(data) { return element }
-            }
-            return nil
+            return try await self.reader?.read()
         }
     }
 
-    fileprivate final class Source: Sendable {
-        let response: HTTPResponseBodyReader
-        /// Whether the response consists of server-sent events instead of lines.
-        let hasEvents: Bool
-        let decode: @Sendable ([UInt8]) throws(HoldfastError) -> Element?
-        let hasIterator = Mutex(false)
+    private final class Source: Sendable {
+        let reader: Mutex<(any UpdateReader<Element>)?>
 
-        init(
-            _ response: HTTPResponseBodyReader, hasEvents: Bool,
-            decode: @escaping @Sendable ([UInt8]) throws(HoldfastError) -> Element?
-        ) {
-            self.response = response
-            self.hasEvents = hasEvents
-            self.decode = decode
-        }
+        init(_ reader: any UpdateReader<Element>) { self.reader = Mutex(reader) }
     }
+}
+
+/// Produces the elements of `Updates`.
+protocol UpdateReader<Element>: Sendable {
+    associatedtype Element: Sendable
+
+    /// Returns the next element, or `nil` at the end.
+    mutating func read() async throws(HoldfastError) -> Element?
+    /// The error that the end means, for a stream without a regular one.
+    var endError: HoldfastError? { get }
+    func close()
+}
+
+/// Reads the documents of one response.
+private struct ResponseUpdateReader<Document: Decodable & Sendable, Element: Sendable>: UpdateReader
+{
+    var response: HTTPResponseBodyReader
+    /// Whether the response consists of server-sent events instead of lines.
+    let hasEvents: Bool
+    let transform: @Sendable (Document) throws -> Element?
+
+    mutating func read() async throws(HoldfastError) -> Element? {
+        while let data = try await self.hasEvents
+            ? self.response.nextEvent() : self.response.nextLine()
+        {
+            // A document without an element is skipped.
+            if let element = try self.response.decode(data, self.transform) { return element }
+        }
+        return nil
+    }
+
+    var endError: HoldfastError? { self.hasEvents ? self.response.error(.truncated) : nil }
+    func close() { self.response.exchange.close() }
 }

@@ -1,9 +1,9 @@
 /// A condition that stops or endangers work and needs an operator.
-public struct ClusterProblemDocument: Codable, Hashable, Sendable {
+package struct ClusterProblemDocument: Codable, Hashable, Sendable {
     /// A stable problem name for scripts and alerts.
     ///
     /// The cases are ordered from most to least urgent.
-    public enum Kind: String, Codable, Hashable, Sendable, CaseIterable {
+    package enum Kind: String, Codable, Hashable, Sendable, CaseIterable {
         /// A recovery was run on both sides of a partition, so every job may be running twice.
         case splitBrain = "split-brain"
         /// This host is no longer a member.
@@ -51,11 +51,11 @@ public struct ClusterProblemDocument: Codable, Hashable, Sendable {
     }
 
     /// The name of the problem.
-    public var kind: Kind
+    package var kind: Kind
     /// A description of the problem and its effect.
-    public var text: String
+    package var text: String
     /// The steps that fix the problem, with commands in single quotes.
-    public var hint: String
+    package var hint: String
 
     package init(_ kind: Kind, _ text: String, hint: String) {
         self.kind = kind
@@ -68,5 +68,5 @@ extension ClusterProblemDocument.Kind {
     /// Decodes a kind, and maps one that a later version added to ``unknown``.
     ///
     /// - Throws: `DecodingError` if the value is not a string.
-    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
+    package init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
 }

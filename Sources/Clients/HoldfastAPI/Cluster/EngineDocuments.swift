@@ -1,33 +1,33 @@
 /// The state of a cluster whose data is in an external store, as seen from one host.
-public struct EngineDocument: Codable, Hashable, Sendable {
+package struct EngineDocument: Codable, Hashable, Sendable {
     /// The name of the engine, such as `etcd`.
-    public var name: String
+    package var name: String
     /// The host that commits to the store.
-    public var voter: String
+    package var voter: String
     /// The hosts that are up and can take the voter's place, sorted by name.
-    public var standbys: [String]
+    package var standbys: [String]
     /// Whether the store responds to this host and has the cluster's data.
     ///
     /// It is absent if this host is not configured to reach the store.
-    public var ok: Bool?
+    package var ok: Bool?
     /// The reason why `ok` is `false`.
-    public var error: String?
+    package var error: String?
     /// The time for which the voter has been unable to commit, in seconds.
     ///
     /// It is absent if the voter commits, or if this host does not reach it.
-    public var outageSeconds: Double?
+    package var outageSeconds: Double?
     /// Whether running jobs and locks continue without the store.
     ///
     /// They do while this host reaches the voter, and the voter reaches every standby.
-    public var toleratesOutage = false
+    package var toleratesOutage = false
     /// The duration of this host's latest successful call to the store, in seconds.
-    public var latencySeconds: Double?
+    package var latencySeconds: Double?
     /// The duration of the voter's recent commits, in seconds.
-    public var commitSeconds: Double?
+    package var commitSeconds: Double?
     /// The number of commits that this agent has made since it started.
-    public var commits: UInt64 = 0
+    package var commits: UInt64 = 0
     /// The number of this agent's calls to the store that failed or timed out.
-    public var failures: UInt64 = 0
+    package var failures: UInt64 = 0
 
     package init(name: String, voter: String, standbys: [String]) {
         self.name = name

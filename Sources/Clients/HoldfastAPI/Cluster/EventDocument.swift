@@ -1,5 +1,5 @@
 /// A cluster event, with structured fields and a human-readable description.
-public struct EventDocument: Codable, Hashable, Sendable {
+package struct EventDocument: Codable, Hashable, Sendable {
     /// The `kind` of audit records that name tasks or values.
     ///
     /// These records are hidden from ordinary users.
@@ -8,19 +8,19 @@ public struct EventDocument: Codable, Hashable, Sendable {
     /// The position of the event in the responding host's event log.
     ///
     /// It increases by one with each event.
-    public var index: UInt64
+    package var index: UInt64
     /// The time of the event, in RFC 3339 format with milliseconds.
-    public var at: String
+    package var at: String
     /// The event type, such as `started`, for use in filters.
-    public var kind: String
+    package var kind: String
     /// The job, lock or queue that the event concerns.
-    public var key: String?
+    package var key: String?
     /// The host that the event concerns.
-    public var host: String?
+    package var host: String?
     /// The fencing token of the run or lock grant that the event concerns.
-    public var token: UInt64?
+    package var token: UInt64?
     /// A one-sentence, human-readable description of the event.
-    public var text: String
+    package var text: String
 
     package init(
         index: UInt64, at: String, kind: String, key: String? = nil, host: String? = nil,
@@ -37,13 +37,13 @@ public struct EventDocument: Codable, Hashable, Sendable {
 }
 
 /// The response to `GET /v1/events` without `follow`, which lists events oldest first.
-public struct EventList: Codable, Hashable, Sendable {
+package struct EventList: Codable, Hashable, Sendable {
     /// The matching events, oldest first.
-    public var events: [EventDocument]
+    package var events: [EventDocument]
     /// The index of the host's newest event, even if it is not listed.
     ///
     /// Pass it as `since` to get later events.
-    public var index: UInt64?
+    package var index: UInt64?
 
     package init(events: [EventDocument], index: UInt64? = nil) {
         self.index = index

@@ -1,7 +1,7 @@
 /// The state of a cluster member, as seen from the responding host.
-public struct HostDocument: Codable, Hashable, Sendable {
+package struct HostDocument: Codable, Hashable, Sendable {
     /// Whether a host is reachable and a member.
-    public enum State: String, Codable, Hashable, Sendable, CaseIterable {
+    package enum State: String, Codable, Hashable, Sendable, CaseIterable {
         /// The host is reachable.
         case up
         /// No message has arrived from the host for longer than a heartbeat interval.
@@ -17,42 +17,42 @@ public struct HostDocument: Codable, Hashable, Sendable {
     }
 
     /// The name of the host.
-    public var host: String
+    package var host: String
     /// Whether the host is reachable and a member.
-    public var state: State
+    package var state: State
     /// The number of the host's session, which increases with each new session.
-    public var epoch: UInt64?
+    package var epoch: UInt64?
     /// The labels that placement constraints are matched against.
-    public var labels: [String: String]
+    package var labels: [String: String]
     /// The address at which other hosts reach the host, as `HOST:PORT`.
-    public var address: String
+    package var address: String
     /// Whether this document describes the responding host.
-    public var isSelf: Bool
+    package var isSelf: Bool
     /// The number of seconds since the last message from the host.
-    public var lastSeenSeconds: Double?
+    package var lastSeenSeconds: Double?
     /// The shortest recent round trip to the host in seconds, if the host is up and has been measured.
-    public var roundTripSeconds: Double?
+    package var roundTripSeconds: Double?
     /// The number of jobs running on the host.
-    public var running: Int
+    package var running: Int
     /// Whether the host is a voter.
-    public var isVoter: Bool
+    package var isVoter: Bool
     /// `true` if the host keeps an up-to-date replica of the only voter's data, and absent
     /// otherwise.
-    public var isReplica: Bool?
+    package var isReplica: Bool?
     /// `true` if the host can take the voter's place at an external store, and absent otherwise.
-    public var isStandby: Bool?
+    package var isStandby: Bool?
     /// `true` if the host only votes and never runs a job, and absent otherwise.
-    public var isWitness: Bool?
+    package var isWitness: Bool?
     /// The version of the host's agent, if known.
-    public var version: String?
+    package var version: String?
     /// The fingerprint of the host key, as 32 hexadecimal digits.
-    public var key: String?
+    package var key: String?
     /// `true` if the host is drained and accepts no jobs, and absent otherwise.
-    public var isDrained: Bool?
+    package var isDrained: Bool?
     /// The time at which the drain ends, if it has a time limit.
-    public var drainedUntil: String?
+    package var drainedUntil: String?
     /// The time at which the host was removed from the cluster.
-    public var removedAt: String?
+    package var removedAt: String?
 
     package init(
         host: String, state: State, epoch: UInt64? = nil, labels: [String: String] = [:],
@@ -95,11 +95,11 @@ public struct HostDocument: Codable, Hashable, Sendable {
 }
 
 /// The response to `GET /v1/hosts`, sorted by host name.
-public struct HostList: Codable, Hashable, Sendable {
+package struct HostList: Codable, Hashable, Sendable {
     /// The hosts, sorted by name.
-    public var hosts: [HostDocument]
+    package var hosts: [HostDocument]
     /// A warning that is present if one more host failure would stop the cluster.
-    public var warning: String?
+    package var warning: String?
 
     package init(hosts: [HostDocument]) {
         self.hosts = hosts
@@ -110,5 +110,5 @@ extension HostDocument.State {
     /// Decodes a state, and maps one that a later version added to ``unknown``.
     ///
     /// - Throws: `DecodingError` if the value is not a string.
-    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
+    package init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
 }

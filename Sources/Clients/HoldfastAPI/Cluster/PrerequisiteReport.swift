@@ -1,11 +1,11 @@
 /// The programs, users, directories and permissions that jobs need but that eligible hosts lack.
 ///
 /// A host is eligible for a job if it is up, is not drained and has the required labels.
-public struct PrerequisiteReport: Codable, Hashable, Sendable {
+package struct PrerequisiteReport: Codable, Hashable, Sendable {
     /// The missing prerequisites, ordered by their first job, up to 1,000.
-    public var missing: [MissingPrerequisite] = []
+    package var missing: [MissingPrerequisite] = []
     /// The eligible hosts that did not complete their check in time, sorted by name.
-    public var uncheckedHosts: [String] = []
+    package var uncheckedHosts: [String] = []
 
     package init() {}
 
@@ -23,19 +23,19 @@ public struct PrerequisiteReport: Codable, Hashable, Sendable {
 }
 
 /// One prerequisite that some jobs need and some hosts lack.
-public struct MissingPrerequisite: Codable, Hashable, Sendable {
+package struct MissingPrerequisite: Codable, Hashable, Sendable {
     /// The first 20 jobs that need the prerequisite.
-    public var jobs: [String]
+    package var jobs: [String]
     /// The number of jobs that need the prerequisite.
-    public var jobCount: Int
+    package var jobCount: Int
     /// The hosts that lack the prerequisite, sorted by name.
-    public var hosts: [String]
+    package var hosts: [String]
     /// The field of the jobs that names the prerequisite, such as `command` or `user`.
-    public var field: String
+    package var field: String
     /// A human-readable description, which names paths only to clients that may see the jobs.
-    public var text: String
+    package var text: String
     /// The steps that fix the problem.
-    public var hint: String
+    package var hint: String
 
     package init(
         jobs: [String], jobCount: Int, hosts: [String], field: String, text: String, hint: String

@@ -1,7 +1,7 @@
 /// The records of one kind that a recovery puts on hold to avoid repeating work.
-public struct RecoveryHoldDocument: Codable, Hashable, Sendable {
+package struct RecoveryHoldDocument: Codable, Hashable, Sendable {
     /// A kind of record that a recovery puts on hold.
-    public enum Kind: String, Codable, Hashable, Sendable, CaseIterable {
+    package enum Kind: String, Codable, Hashable, Sendable, CaseIterable {
         /// Unfinished tasks, which are held until they are retried or deleted.
         case tasks
         /// Jobs with `restart: never`, which are held until they are started.
@@ -19,15 +19,15 @@ public struct RecoveryHoldDocument: Codable, Hashable, Sendable {
     }
 
     /// The kind of the held records.
-    public var kind: Kind
+    package var kind: Kind
     /// The number of held records.
-    public var count: Int
+    package var count: Int
     /// The names of the first few held records.
     ///
     /// Tasks are listed by queue, and invitations have no names.
-    public var names: [String]
+    package var names: [String]
     /// Whether `names` was truncated.
-    public var more: Bool
+    package var more: Bool
 
     package init(kind: Kind, count: Int, names: [String], more: Bool = false) {
         self.kind = kind
@@ -38,17 +38,17 @@ public struct RecoveryHoldDocument: Codable, Hashable, Sendable {
 }
 
 /// The response to `GET /v1/cluster/recover`, which previews a recovery without the lost hosts.
-public struct RecoveryPreviewDocument: Codable, Hashable, Sendable {
+package struct RecoveryPreviewDocument: Codable, Hashable, Sendable {
     /// A host that a recovery would declare lost.
-    public struct Host: Codable, Hashable, Sendable {
+    package struct Host: Codable, Hashable, Sendable {
         /// The name of the host.
-        public var host: String
+        package var host: String
         /// The time of the last message from the host.
         ///
         /// It is absent if none has arrived since the agent started.
-        public var lastSeenAt: String?
+        package var lastSeenAt: String?
         /// Whether the host is a voter.
-        public var isVoter: Bool
+        package var isVoter: Bool
 
         package init(host: String, lastSeenAt: String?, isVoter: Bool) {
             self.host = host
@@ -64,9 +64,9 @@ public struct RecoveryPreviewDocument: Codable, Hashable, Sendable {
     }
 
     /// The most recent copy of the cluster's data among the surviving hosts.
-    public struct Source: Codable, Hashable, Sendable {
+    package struct Source: Codable, Hashable, Sendable {
         /// How complete a copy of the cluster's data is.
-        public enum Kind: String, Codable, Hashable, Sendable, CaseIterable {
+        package enum Kind: String, Codable, Hashable, Sendable, CaseIterable {
             /// A replica, which has every change that was acknowledged before `time`.
             case replica
             /// The data of a former or incoming voter, which contains no change made after `time`.
@@ -76,15 +76,15 @@ public struct RecoveryPreviewDocument: Codable, Hashable, Sendable {
         }
 
         /// The host that has the copy.
-        public var host: String
+        package var host: String
         /// How complete the copy is.
-        public var kind: Kind
+        package var kind: Kind
         /// The time of the copy, in RFC 3339 format.
-        public var time: String
+        package var time: String
         /// Whether the data is on the responding host.
         ///
         /// If not, the list of holds may be out of date.
-        public var isSelf: Bool
+        package var isSelf: Bool
 
         enum CodingKeys: String, CodingKey {
             case host, kind, time
@@ -100,23 +100,23 @@ public struct RecoveryPreviewDocument: Codable, Hashable, Sendable {
     }
 
     /// The name of the cluster.
-    public var cluster: String
+    package var cluster: String
     /// The hosts that the recovery would declare lost.
-    public var lost: [Host]
+    package var lost: [Host]
     /// The names of the surviving hosts, sorted.
-    public var survivors: [String]
+    package var survivors: [String]
     /// The number of seconds until jobs can start again.
     ///
     /// By then, all leases of the lost hosts have expired.
-    public var wait: Double
+    package var wait: Double
     /// The data that the recovery would use.
     ///
     /// It is absent if a voter has survived.
-    public var source: Source?
+    package var source: Source?
     /// The current time on the recovering host, from which new fencing tokens are derived.
-    public var clock: String
+    package var clock: String
     /// The records that the recovery would put on hold, based on this host's data.
-    public var holds: [RecoveryHoldDocument]
+    package var holds: [RecoveryHoldDocument]
 
     package init(
         cluster: String, lost: [Host], survivors: [String], wait: Double, clock: String,
@@ -138,11 +138,11 @@ public struct RecoveryPreviewDocument: Codable, Hashable, Sendable {
 }
 
 /// The response to uploading a chunk of a backup for a restore.
-public struct RestoreProgressDocument: Codable, Hashable, Sendable {
+package struct RestoreProgressDocument: Codable, Hashable, Sendable {
     /// The number of bytes received so far, which is the offset of the next chunk.
-    public var taken: Int
+    package var taken: Int
     /// Whether the entire backup has been received.
-    public var isComplete: Bool
+    package var isComplete: Bool
 
     package init(taken: Int, isComplete: Bool) {
         self.taken = taken
@@ -159,12 +159,12 @@ extension RecoveryHoldDocument.Kind {
     /// Decodes a kind, and maps one that a later version added to ``unknown``.
     ///
     /// - Throws: `DecodingError` if the value is not a string.
-    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
+    package init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
 }
 
 extension RecoveryPreviewDocument.Source.Kind {
     /// Decodes a kind, and maps one that a later version added to ``partial``.
     ///
     /// - Throws: `DecodingError` if the value is not a string.
-    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .partial) }
+    package init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .partial) }
 }

@@ -1,19 +1,19 @@
 /// The response to `GET /v1/status`, which describes the cluster as seen from one host.
-public struct StatusDocument: Codable, Hashable, Sendable {
+package struct StatusDocument: Codable, Hashable, Sendable {
     /// Whether the responding host can reach a majority of the voters.
-    public struct Quorum: Codable, Hashable, Sendable {
+    package struct Quorum: Codable, Hashable, Sendable {
         /// The number of reachable voters, including this host.
-        public var have: Int
+        package var have: Int
         /// The number of voters that form a quorum.
-        public var need: Int
+        package var need: Int
         /// The total number of voters.
-        public var of: Int
+        package var of: Int
         /// Whether the responding host has a quorum.
-        public var ok: Bool
+        package var ok: Bool
         /// The number of seconds since the host detected the loss of the quorum.
         ///
         /// It is absent while there is a quorum.
-        public var lostSeconds: Double?
+        package var lostSeconds: Double?
 
         package init(have: Int, need: Int, of: Int, ok: Bool, lostSeconds: Double? = nil) {
             self.have = have
@@ -30,23 +30,23 @@ public struct StatusDocument: Codable, Hashable, Sendable {
     }
 
     /// A peer that sends no messages, does not respond to heartbeats, or whose session has ended.
-    public struct MissingHost: Codable, Hashable, Sendable {
+    package struct MissingHost: Codable, Hashable, Sendable {
         /// The name of the peer.
-        public var host: String
+        package var host: String
         /// The number of seconds since the last message from the peer.
         ///
         /// It is absent if none has arrived since this agent started.
-        public var lastSeenSeconds: Double?
+        package var lastSeenSeconds: Double?
         /// The number of seconds since the peer last responded to a heartbeat from this host.
-        public var lastResponseSeconds: Double?
+        package var lastResponseSeconds: Double?
         /// The number of seconds since the peer's session was found to have ended.
         ///
         /// It is absent until then.
-        public var downSeconds: Double?
+        package var downSeconds: Double?
         /// The number of the peer's jobs that have failed over to other hosts.
-        public var takenOver: Int
+        package var takenOver: Int
         /// A one-sentence, human-readable summary of the peer's state.
-        public var text: String
+        package var text: String
 
         package init(
             host: String, lastSeenSeconds: Double? = nil, lastResponseSeconds: Double? = nil,
@@ -71,13 +71,13 @@ public struct StatusDocument: Codable, Hashable, Sendable {
     }
 
     /// A port or socket of a job on which a host cannot listen.
-    public struct PortError: Codable, Hashable, Sendable {
+    package struct PortError: Codable, Hashable, Sendable {
         /// The name of the host.
-        public var host: String
+        package var host: String
         /// The key of the job.
-        public var key: String
+        package var key: String
         /// A human-readable description of the error, which is also in `warnings`.
-        public var text: String
+        package var text: String
 
         package init(host: String, key: String, text: String) {
             self.host = host
@@ -87,15 +87,15 @@ public struct StatusDocument: Codable, Hashable, Sendable {
     }
 
     /// The session under whose lease a host runs jobs and holds locks.
-    public struct Session: Codable, Hashable, Sendable {
+    package struct Session: Codable, Hashable, Sendable {
         /// The number of the session, or 0 if the host has no active session.
-        public var epoch: UInt64
+        package var epoch: UInt64
         /// The state: `open`, `opening`, `frozen`, `expired`, `ending`, `none` or `no guard`.
-        public var state: String
+        package var state: String
         /// The number of seconds until the lease expires.
-        public var leaseRemainingSeconds: Double?
+        package var leaseRemainingSeconds: Double?
         /// The lease term in seconds, or `nil` if the host has no active session.
-        public var leaseTermSeconds: Double?
+        package var leaseTermSeconds: Double?
 
         package init(
             epoch: UInt64, state: String, leaseRemainingSeconds: Double? = nil,
@@ -116,31 +116,31 @@ public struct StatusDocument: Codable, Hashable, Sendable {
     }
 
     /// The number of jobs in each state.
-    public struct JobCounts: Codable, Hashable, Sendable {
+    package struct JobCounts: Codable, Hashable, Sendable {
         /// The number of running jobs.
-        public var running: Int
+        package var running: Int
         /// The number of jobs whose host has passed its lease deadline.
-        public var frozen: Int
+        package var frozen: Int
         /// The number of jobs that no host has claimed yet.
-        public var pending: Int
+        package var pending: Int
         /// The number of jobs that are being launched or have not become ready yet.
         ///
         /// It is absent if there are none.
-        public var starting: Int?
+        package var starting: Int?
         /// The number of jobs that wait for their next scheduled time.
-        public var scheduled = 0
+        package var scheduled = 0
         /// The number of jobs that wait for their restart delay to pass.
-        public var backoff = 0
+        package var backoff = 0
         /// The number of stopped jobs.
-        public var stopped: Int
+        package var stopped: Int
         /// The number of finished jobs.
         ///
         /// It is absent if there are none, or if the agent counts finished jobs as stopped.
-        public var finished: Int?
+        package var finished: Int?
         /// The number of failed jobs and queues, which no other count includes.
-        public var failed: Int
+        package var failed: Int
         /// The number of locks that are currently held.
-        public var locked: Int
+        package var locked: Int
 
         package init(
             running: Int = 0, frozen: Int = 0, pending: Int = 0, stopped: Int = 0,
@@ -167,10 +167,10 @@ public struct StatusDocument: Codable, Hashable, Sendable {
     /// The latency of the event loop that renews the lease.
     ///
     /// Delays on this loop delay the renewal.
-    public struct LeaseLoop: Codable, Hashable, Sendable {
+    package struct LeaseLoop: Codable, Hashable, Sendable {
         /// The longest time that an event has waited on the loop since the agent started, in
         /// seconds.
-        public var longestWaitSeconds: Double
+        package var longestWaitSeconds: Double
 
         package init(longestWaitSeconds: Double) { self.longestWaitSeconds = longestWaitSeconds }
 
@@ -182,77 +182,77 @@ public struct StatusDocument: Codable, Hashable, Sendable {
     /// The name of the cluster.
     ///
     /// It is empty if this host is not in a cluster.
-    public var cluster: String
+    package var cluster: String
     /// The unique ID of the cluster.
     ///
     /// It is absent if this host is not in a cluster.
-    public var clusterID: String?
+    package var clusterID: String?
     /// The name of the responding host.
-    public var host: String
+    package var host: String
     /// The version of the agent on the responding host.
-    public var version: String
+    package var version: String
     /// The number of reachable and required voters.
-    public var quorum: Quorum
+    package var quorum: Quorum
     /// The peers that are unreachable or down, sorted by name.
-    public var missing: [MissingHost]
+    package var missing: [MissingHost]
     /// This host's voter state: `voting`, `verifying`, `rolled-back`, or `none` for a non-voter.
-    public var voterState: String
+    package var voterState: String
     /// The host that keeps an up-to-date replica of the data.
     ///
     /// It is present only while the cluster has a single voter.
-    public var replica: String?
+    package var replica: String?
     /// `true` while this voter loads the cluster's state, as after a start or a partition.
     ///
     /// Until then, `jobs` counts only this host's jobs, and lists wait or fail.
-    public var loading: Bool?
+    package var loading: Bool?
     /// The external store, the voter and the standbys.
     ///
     /// It is absent on the built-in engine.
-    public var engine: EngineDocument?
+    package var engine: EngineDocument?
     /// The session of the responding host.
-    public var session: Session
+    package var session: Session
     /// The mechanism with which the guard tracks the processes of jobs, such as `cgroup`.
-    public var containment: String
+    package var containment: String
     /// A description of the guard's user and privileges.
     ///
     /// It is absent if no guard is connected.
-    public var guardPrivileges: String?
+    package var guardPrivileges: String?
     /// The address that this host advertises to other hosts.
     ///
     /// It is absent if the host does not listen for peers.
-    public var address: String?
+    package var address: String?
     /// The absolute path of the host configuration on the responding host.
-    public var configurationFile: String?
+    package var configurationFile: String?
     /// A description of the users that jobs may run as on this host.
-    public var users: String
+    package var users: String
     /// Conditions that need an operator, most urgent first.
-    public var problems: [ClusterProblemDocument] = []
+    package var problems: [ClusterProblemDocument] = []
     /// Human-readable descriptions of conditions that deserve attention.
-    public var warnings: [String]
+    package var warnings: [String]
     /// The open deployments, oldest first.
     ///
     /// It is absent if the responding host has not loaded all jobs.
-    public var deployments: [DeploymentDocument]?
+    package var deployments: [DeploymentDocument]?
     /// The templates whose instances a deployment has left on different releases.
     ///
     /// Each has a warning.
     ///
     /// It is absent if the responding host has not loaded all jobs.
-    public var mixedPools: [String]?
+    package var mixedPools: [String]?
     /// The ports of jobs on which hosts cannot listen, at most 10 for each host.
     ///
     /// It is absent if there are none. A non-voter knows only its own.
-    public var portErrors: [PortError]?
+    package var portErrors: [PortError]?
     /// The prerequisites of jobs that are missing on their eligible hosts.
     ///
     /// It is present only if the request has `check_jobs` and there is a quorum.
-    public var prerequisites: PrerequisiteReport?
+    package var prerequisites: PrerequisiteReport?
     /// The number of jobs in each state.
-    public var jobs: JobCounts
+    package var jobs: JobCounts
     /// The latency of the event loop that renews the lease.
-    public var loop: LeaseLoop
+    package var loop: LeaseLoop
     /// A one-sentence, human-readable summary of the cluster status.
-    public var summary: String
+    package var summary: String
 
     package init(
         cluster: String, clusterID: String?, host: String, version: String, quorum: Quorum,

@@ -123,7 +123,7 @@ extension AnyEndpoint {
     package static let runJob = Endpoint(
         .post, "/v1/keys/{key}/run", permission: .write,
         summary: "Run a command as a job on one host of the cluster.",
-        parameters: [.key, .wait, .attach],
+        parameters: [.key, .wait, .attach, .requireReady],
         body: .json(JobDocument.self, maxBytes: commandBodyBytes),
         response: .json(KeyDocument.self))
 
@@ -164,6 +164,10 @@ extension AnyParameter {
         return number
     }
     package static let onlyDependents = flag("dependents", "List only jobs that have `depends_on`.")
+    package static let requireReady = flag(
+        "require_ready",
+        "Fail with status 424 unless the job is ready within `wait`. The response then has `endpoint`."
+    )
     package static let omitDefinitions = flag("brief", "Omit the job definitions.")
     package static let start = flag("start", "Start the job first if it is an on-demand job.")
     package static let signalName = text("signal", "The signal, such as `HUP`, `SIGHUP` or `1`.")

@@ -22,13 +22,13 @@ package struct BulkJobDeletionRequest: Codable, Hashable, Sendable {
 }
 
 /// The response to `POST /v1/delete`, which summarizes a bulk deletion of jobs.
-public struct BulkJobDeletionResult: Codable, Hashable, Sendable {
+package struct BulkJobDeletionResult: Codable, Hashable, Sendable {
     /// A job whose deletion failed.
-    public struct Failure: Codable, Hashable, Sendable {
+    package struct Failure: Codable, Hashable, Sendable {
         /// The key of the job.
-        public var key: String
+        package var key: String
         /// The reason for the failure.
-        public var error: ErrorDocument
+        package var error: ErrorDocument
 
         package init(key: String, error: ErrorDocument) {
             self.key = key
@@ -37,17 +37,17 @@ public struct BulkJobDeletionResult: Codable, Hashable, Sendable {
     }
 
     /// The number of jobs that were deleted.
-    public var deleted: Int
+    package var deleted: Int
     /// The number of deleted jobs whose run has not exited yet.
-    public var stopping: Int
+    package var stopping: Int
     /// The number of requested keys that did not exist.
-    public var unknown: Int
+    package var unknown: Int
     /// The requested keys that did not exist.
-    public var unknownKeys: [String]
+    package var unknownKeys: [String]
     /// The jobs whose deletion failed.
-    public var failures: [Failure]
+    package var failures: [Failure]
     /// The number of keys that were skipped after another deletion failed for lack of a quorum.
-    public var notAttempted: Int
+    package var notAttempted: Int
 
     package init(
         deleted: Int = 0, stopping: Int = 0, unknownKeys: [String] = [], failures: [Failure] = [],

@@ -1,17 +1,17 @@
 package import HoldfastCore
 
 /// The revisions of a job.
-public struct JobRevisionList: Codable, Sendable {
+package struct JobRevisionList: Codable, Sendable {
     /// The current revision and the earlier ones, newest first.
-    public var revisions: [JobRevisionDocument]
+    package var revisions: [JobRevisionDocument]
 
     package init(revisions: [JobRevisionDocument]) { self.revisions = revisions }
 }
 
 /// A numbered definition of a job.
-public struct JobRevisionDocument: Codable, Sendable {
+package struct JobRevisionDocument: Codable, Sendable {
     /// How a revision ran.
-    public enum Status: String, Codable, Hashable, Sendable, CaseIterable {
+    package enum Status: String, Codable, Hashable, Sendable, CaseIterable {
         /// The definition has run well at least once.
         case good
         /// The definition has failed, and has never run well.
@@ -21,23 +21,23 @@ public struct JobRevisionDocument: Codable, Sendable {
     }
 
     /// The revision number, which increases with each change of the job's definition or set.
-    public var revision: UInt64
+    package var revision: UInt64
     /// Whether the job has this definition now.
-    public var current: Bool
+    package var current: Bool
     /// How the definition ran.
-    public var status: Status
+    package var status: Status
     /// The time at which the definition was applied, in RFC 3339 format with milliseconds.
-    public var applied: String
+    package var applied: String
     /// The file or the named set that declared the job.
-    public var set: String?
+    package var set: String?
     /// The definition.
     ///
     /// It is absent if only a newer version of Holdfast can read it.
-    public var job: JobDocument?
+    package var job: JobDocument?
     /// `true` if an operator declared the definition; otherwise absent.
-    public var byOperator: Bool?
+    package var byOperator: Bool?
     /// `true` for a one-time job that has succeeded, and does not run again if it is restored.
-    public var complete: Bool?
+    package var complete: Bool?
 
     enum CodingKeys: String, CodingKey {
         case revision, current, status, applied, set, job, complete
@@ -61,7 +61,7 @@ extension JobRevisionDocument.Status {
     /// Decodes a status, and maps one that a later version added to ``untested``.
     ///
     /// - Throws: `DecodingError` if the value is not a string.
-    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .untested) }
+    package init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .untested) }
 }
 
 extension APIFailure {

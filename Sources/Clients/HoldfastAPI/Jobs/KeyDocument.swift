@@ -219,6 +219,10 @@ public struct KeyDocument: Codable, Sendable {
     public var port: String?
     /// The other TCP ports that every host proxies to the job, by name.
     public var extraPorts: [String: Int]?
+    /// Where a client on this host connects to the job, in the response to a run with `require_ready`.
+    ///
+    /// It is the absolute path of a Unix socket, or an IP address and a port such as `127.0.0.1:8080` or `[::1]:8080`.
+    package var endpoint: String?
     /// The floating IP addresses in the job's definition, each with its prefix length.
     public var address: [String]?
     /// Whether the run has become ready.
@@ -324,7 +328,7 @@ public struct KeyDocument: Codable, Sendable {
         case nextAttemptSeconds = "next_attempt_seconds"
         case nextTickSeconds = "next_tick_seconds"
         case timeZone = "timezone"
-        case port, address, ready, works, tasks, description
+        case port, endpoint, address, ready, works, tasks, description
         case extraPorts = "extra_ports"
         case readyTimeoutSeconds = "ready_timeout_seconds"
         case statusText = "status_text"

@@ -80,9 +80,9 @@ public struct ScheduledJobDocument: Codable, Hashable, Sendable {
 }
 
 /// The response to `GET /v1/timers`, sorted by the time of the next run.
-public struct ScheduledJobList: Codable, Hashable, Sendable {
+package struct ScheduledJobList: Codable, Hashable, Sendable {
     /// The scheduled jobs, sorted by the time of their next run.
-    public var timers: [ScheduledJobDocument]
+    package var timers: [ScheduledJobDocument]
 
     package init(timers: [ScheduledJobDocument]) {
         self.timers = timers
@@ -90,18 +90,18 @@ public struct ScheduledJobList: Codable, Hashable, Sendable {
 }
 
 /// The response to `GET /v1/keys/KEY/next`, which lists the upcoming ticks of a scheduled job.
-public struct UpcomingTickList: Codable, Hashable, Sendable {
+package struct UpcomingTickList: Codable, Hashable, Sendable {
     /// An upcoming scheduled time of a job.
-    public struct Tick: Codable, Hashable, Sendable {
+    package struct Tick: Codable, Hashable, Sendable {
         /// The scheduled time in the job's time zone.
-        public var tick: String
+        package var tick: String
         /// The planned start of the run, if jitter moves it away from the scheduled time.
-        public var runs: String?
+        package var runs: String?
         /// The number of seconds until the run is due to start.
-        public var remainingSeconds: Double
+        package var remainingSeconds: Double
         /// The reason why the tick will not run, or the effect of a clock change such as daylight
         /// saving time.
-        public var note: String?
+        package var note: String?
 
         package init(tick: String, runs: String?, remainingSeconds: Double, note: String?) {
             self.tick = tick
@@ -118,11 +118,11 @@ public struct UpcomingTickList: Codable, Hashable, Sendable {
     }
 
     /// The key of the job.
-    public var key: String
+    package var key: String
     /// The time zone of the schedule.
-    public var timeZone: String
+    package var timeZone: String
     /// The upcoming ticks, earliest first.
-    public var ticks: [Tick]
+    package var ticks: [Tick]
 
     package init(key: String, timeZone: String, ticks: [Tick]) {
         self.key = key
@@ -258,13 +258,13 @@ public struct TickHistory: Codable, Hashable, Sendable {
 }
 
 /// The response to `GET /v1/audit`, which verifies that every tick has exactly one outcome.
-public struct ScheduleAuditDocument: Codable, Hashable, Sendable {
+package struct ScheduleAuditDocument: Codable, Hashable, Sendable {
     /// An inconsistency in the history of a scheduled job.
-    public struct Finding: Codable, Hashable, Sendable {
+    package struct Finding: Codable, Hashable, Sendable {
         /// The key of the job.
-        public var key: String
+        package var key: String
         /// A human-readable description of the inconsistency.
-        public var text: String
+        package var text: String
 
         package init(key: String, text: String) {
             self.key = key
@@ -273,17 +273,17 @@ public struct ScheduleAuditDocument: Codable, Hashable, Sendable {
     }
 
     /// The number of scheduled jobs that were checked.
-    public var schedules: Int
+    package var schedules: Int
     /// The number of ticks that have an outcome in the retained history.
-    public var ticks: UInt64
+    package var ticks: UInt64
     /// The number of runs in the retained histories of all checked jobs.
-    public var runs: UInt64
+    package var runs: UInt64
     /// The number of schedules whose ticks the responding host cannot compute.
     ///
     /// The audit cannot detect gaps in them.
-    public var uncomputed: Int
+    package var uncomputed: Int
     /// The inconsistencies that were found, if any.
-    public var findings: [Finding]
+    package var findings: [Finding]
 
     package init(
         schedules: Int, ticks: UInt64, runs: UInt64, uncomputed: Int = 0, findings: [Finding]

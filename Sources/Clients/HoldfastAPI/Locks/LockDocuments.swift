@@ -39,50 +39,50 @@ public struct AcquireLockRequest: Codable, Hashable, Sendable {
     /// The ID of the local process that will hold the lock, in the client's PID namespace.
     ///
     /// The default is the process that has connected.
-    public var pid: Int32?
+    package var pid: Int32?
     /// The processes that hold the lock, and the events that release it.
     ///
     /// The default is `connection`.
-    public var scope: Scope?
+    package var scope: Scope?
     /// The number of seconds after which the request is refused if the lock is still taken.
     ///
     /// With 0, it does not join the queue. By default it waits indefinitely.
-    public var timeout: Double?
+    package var timeout: Double?
     /// The action to take on the holder if its host loses the quorum and reaches the lease
     /// deadline.
     ///
     /// The default is `kill`.
-    public var onLost: OnLost?
+    package var onLost: OnLost?
     /// The signal number for `on_lost: signal`.
     ///
     /// The signal is sent before the lease deadline, and the process is killed at the deadline.
-    public var signal: Int32?
+    package var signal: Int32?
     /// The maximum number of simultaneous holders, from 1 to 512.
     ///
     /// The default is 1.
-    public var permits: Int?
+    package var permits: Int?
     /// The required containment.
     ///
     /// The value `cgroup` rejects the request if the host cannot use cgroups.
-    public var contain: String?
+    package var contain: String?
     /// The ID of an existing grant with the scope `connection`, to resume it after an agent
     /// restart.
-    public var id: String?
+    package var id: String?
     /// A unique identifier for this request, made of 128 random bits that the client generates.
-    public var nonce: String?
+    package var nonce: String?
     /// The nonces of earlier attempts whose agent exited before it responded.
     ///
     /// If one of those attempts holds the lock with the scope `connection`, the agent returns that
     /// grant.
-    public var earlier: [String]?
+    package var earlier: [String]?
     /// Whether to send `renewed` updates, which the holder must keep reading.
     ///
     /// It requires the scope `connection`, and `pid` must be the process that has connected.
-    public var renewals: Bool?
+    package var renewals: Bool?
     /// Whether to send `expiring` when the host is drained, so that a leader resigns.
     ///
     /// It requires the scope `connection`.
-    public var resignsOnDrain: Bool?
+    package var resignsOnDrain: Bool?
 
     /// Creates a request for a lock on behalf of the process `pid`.
     public init(

@@ -1,9 +1,9 @@
 internal import HoldfastJSON
 
 /// The JSON representation of an entry in the key-value store.
-public struct EntryDocument: Codable, Hashable, Sendable {
+package struct EntryDocument: Codable, Hashable, Sendable {
     /// The source from which an entry was read.
-    public enum Basis: String, Codable, Hashable, Sendable, CaseIterable {
+    package enum Basis: String, Codable, Hashable, Sendable, CaseIterable {
         /// The entry was read from a quorum.
         case consistent
         /// The entry was read from the responding host's cache and may be stale.
@@ -11,31 +11,31 @@ public struct EntryDocument: Codable, Hashable, Sendable {
     }
 
     /// The bucket (namespace) that contains the key.
-    public var bucket: String
+    package var bucket: String
     /// The key of the entry, unique within its bucket.
-    public var key: String
+    package var key: String
     /// The revision of the value.
     ///
     /// It increases with every change and is never reused.
-    public var token: UInt64
+    package var token: UInt64
     /// The number of times the value has been changed.
-    public var version: UInt64
+    package var version: UInt64
     /// The size of the value in bytes.
-    public var bytes: Int
+    package var bytes: Int
     /// The value as a string, if it is valid UTF-8.
-    public var text: String?
+    package var text: String?
     /// The value in Base64, which can represent any bytes.
-    public var base64: String?
+    package var base64: String?
     /// The time of the last change, in RFC 3339 format.
-    public var at: String
+    package var at: String
     /// The highest fencing token that a writer has presented.
     ///
     /// It is absent if no write included one.
-    public var fence: UInt64?
+    package var fence: UInt64?
     /// The conditions under which the entry is deleted automatically.
-    public var bindings: EntryLifetimeDocument?
+    package var bindings: EntryLifetimeDocument?
     /// Whether the entry was read from a quorum or from a cache.
-    public var basis: Basis
+    package var basis: Basis
 
     package init(
         bucket: String, key: String, token: UInt64, version: UInt64, bytes: Int, at: String,
@@ -46,7 +46,7 @@ public struct EntryDocument: Codable, Hashable, Sendable {
     }
 
     /// The decoded value, or `nil` if the document omits the value or its Base64 is invalid.
-    public var value: [UInt8]? { self.base64.flatMap(EntryValueEncoding.bytes) }
+    package var value: [UInt8]? { self.base64.flatMap(EntryValueEncoding.bytes) }
 
     package var withoutValue: EntryDocument {
         var document = self
@@ -69,15 +69,15 @@ package enum EntryValueEncoding {
 /// The bindings of an entry, such as a process or a time to live.
 ///
 /// The entry is deleted when any of them ends.
-public struct EntryLifetimeDocument: Codable, Hashable, Sendable {
+package struct EntryLifetimeDocument: Codable, Hashable, Sendable {
     /// A process whose exit deletes an entry.
-    public struct Process: Codable, Hashable, Sendable {
+    package struct Process: Codable, Hashable, Sendable {
         /// The host that runs the process.
-        public var host: String
+        package var host: String
         /// The ID of the process on `host`.
-        public var pid: Int32
+        package var pid: Int32
         /// The session of the host, as `HOST/EPOCH`.
-        public var session: String
+        package var session: String
 
         package init(host: String, pid: Int32, session: String) {
             (self.host, self.pid, self.session) = (host, pid, session)
@@ -85,32 +85,32 @@ public struct EntryLifetimeDocument: Codable, Hashable, Sendable {
     }
 
     /// A host whose failure deletes an entry.
-    public struct Host: Codable, Hashable, Sendable {
+    package struct Host: Codable, Hashable, Sendable {
         /// The name of the host whose failure deletes the entry.
-        public var host: String
+        package var host: String
         /// The session whose end deletes the entry, as `HOST/EPOCH`.
-        public var session: String
+        package var session: String
 
         package init(host: String, session: String) { (self.host, self.session) = (host, session) }
     }
 
     /// A run or lock grant whose end deletes an entry.
-    public struct KeyHolder: Codable, Hashable, Sendable {
+    package struct KeyHolder: Codable, Hashable, Sendable {
         /// The key of the job or lock.
-        public var key: String
+        package var key: String
         /// The fencing token of the run or grant.
-        public var token: UInt64
+        package var token: UInt64
 
         package init(key: String, token: UInt64) { (self.key, self.token) = (key, token) }
     }
 
     /// The time to live of an entry.
-    public struct TTL: Codable, Hashable, Sendable {
+    package struct TTL: Codable, Hashable, Sendable {
         /// The time to live in seconds, counted from the write.
-        public var seconds: Double
+        package var seconds: Double
         /// A lower bound on the remaining time to live in seconds, as measured by the responding
         /// host.
-        public var remainingSeconds: Double?
+        package var remainingSeconds: Double?
 
         package init(seconds: Double, remainingSeconds: Double?) {
             (self.seconds, self.remainingSeconds) = (seconds, remainingSeconds)
@@ -123,13 +123,13 @@ public struct EntryLifetimeDocument: Codable, Hashable, Sendable {
     }
 
     /// The process whose exit deletes the entry.
-    public var process: Process?
+    package var process: Process?
     /// The host whose failure deletes the entry.
-    public var host: Host?
+    package var host: Host?
     /// The run or lock grant whose end deletes the entry.
-    public var key: KeyHolder?
+    package var key: KeyHolder?
     /// The time to live of the entry.
-    public var until: TTL?
+    package var until: TTL?
 
     package init() {}
 }
@@ -153,17 +153,17 @@ public struct EntryWriteOutcome: Codable, Hashable, Sendable {
     /// The commit status, which is always `committed`.
     ///
     /// Uncommitted and unknown outcomes are reported as errors instead.
-    public var outcome: String
+    package var outcome: String
     /// Whether the precondition held and the change was applied.
-    public var won: Bool
+    package var won: Bool
     /// The reason why the change was not applied.
     ///
     /// It is absent if the change was applied.
-    public var refusal: Refusal?
+    package var refusal: Refusal?
     /// The entry after the request.
     ///
     /// It is absent if the key does not exist.
-    public var entry: EntryDocument?
+    package var entry: EntryDocument?
 
     package init(refusal: Refusal?, entry: EntryDocument?) {
         self.outcome = "committed"
@@ -327,31 +327,31 @@ public struct EntryEventDocument: Codable, Hashable, Sendable {
     ///
     /// After a `skipped` event, the index does not advance until all `present` events have been
     /// sent.
-    public var index: String
+    package var index: String
     /// The type of the event.
-    public var kind: Kind
+    package var kind: Kind
     /// The key that changed.
     ///
     /// It is absent in a `skipped`, `current` or `stale` event.
-    public var key: String?
+    package var key: String?
     /// The bucket that contains the key.
     ///
     /// It is absent in a `skipped`, `current` or `stale` event.
-    public var bucket: String?
+    package var bucket: String?
     /// The revision of the new value, or of the deletion.
-    public var token: UInt64?
+    package var token: UInt64?
     /// The number of times the value has been changed.
-    public var version: UInt64?
+    package var version: UInt64?
     /// The new value as a string, if it is valid UTF-8.
-    public var text: String?
+    package var text: String?
     /// The new value in Base64.
     ///
     /// It is absent if the entry no longer exists.
-    public var base64: String?
+    package var base64: String?
     /// The binding that ended: `process`, `host`, `key` or `until`.
-    public var reason: String?
+    package var reason: String?
     /// The number of changes to this entry that the host missed since the previous event.
-    public var missed: UInt64?
+    package var missed: UInt64?
 
     package init(index: String, kind: Kind, reason: String? = nil) {
         self.index = index
@@ -370,7 +370,7 @@ extension EntryDocument.Basis {
     /// Decodes a basis, and maps one that a later version added to ``cached``.
     ///
     /// - Throws: `DecodingError` if the value is not a string.
-    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .cached) }
+    package init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .cached) }
 }
 
 extension EntryWriteOutcome.Refusal {

@@ -32,13 +32,13 @@ package struct AllocatedNumbersDocument: Codable, Hashable, Sendable {
 }
 
 /// The response to `POST /v1/sequences/NAME/mine` and `GET /v1/sequences/NAME/map`.
-public struct SequenceNumberDocument: Codable, Hashable, Sendable {
+package struct SequenceNumberDocument: Codable, Hashable, Sendable {
     /// The name of the sequence.
-    public var sequence: String
+    package var sequence: String
     /// The host that owns the number.
-    public var host: String
+    package var host: String
     /// The number that `host` owns.
-    public var number: UInt64
+    package var number: UInt64
 
     package init(sequence: String, host: String, number: UInt64) {
         self.sequence = sequence
@@ -48,21 +48,21 @@ public struct SequenceNumberDocument: Codable, Hashable, Sendable {
 }
 
 /// The replacement of a sequence number that two hosts allocated during a partition.
-public struct RenumberingDocument: Codable, Hashable, Sendable {
+package struct RenumberingDocument: Codable, Hashable, Sendable {
     /// The name of the sequence.
-    public var sequence: String
+    package var sequence: String
     /// The host whose number `old` was replaced by `new`.
-    public var host: String
+    package var host: String
     /// The position among this host's renumberings, starting at 1.
     ///
     /// Readers acknowledge renumberings by this index.
-    public var index: UInt64
+    package var index: UInt64
     /// The number that the host must no longer use.
-    public var old: UInt64
+    package var old: UInt64
     /// The number that replaces `old`.
-    public var new: UInt64
+    package var new: UInt64
     /// The time of the renumbering, in RFC 3339 format.
-    public var at: String
+    package var at: String
 
     package init(
         sequence: String, host: String, index: UInt64, old: UInt64, new: UInt64, at: String
@@ -77,9 +77,9 @@ public struct RenumberingDocument: Codable, Hashable, Sendable {
 }
 
 /// The state of a sequence, as known to the hosts that can currently reach each other.
-public struct IDSequenceDocument: Codable, Hashable, Sendable {
+package struct IDSequenceDocument: Codable, Hashable, Sendable {
     /// The way in which a sequence allocates numbers.
-    public enum Kind: String, Codable, Hashable, Sendable, CaseIterable {
+    package enum Kind: String, Codable, Hashable, Sendable, CaseIterable {
         /// Every partition can allocate numbers, and duplicates are renumbered later.
         case free
         /// Numbers are allocated only through a quorum and never change.
@@ -89,13 +89,13 @@ public struct IDSequenceDocument: Codable, Hashable, Sendable {
     }
 
     /// The allocation counts of one host in a sequence.
-    public struct Owner: Codable, Hashable, Sendable {
+    package struct Owner: Codable, Hashable, Sendable {
         /// The name of the host.
-        public var host: String
+        package var host: String
         /// The count of numbers that the host has issued.
-        public var issued: UInt64
+        package var issued: UInt64
         /// The count of the host's numbers that were replaced.
-        public var renumbered: UInt64
+        package var renumbered: UInt64
 
         package init(host: String, issued: UInt64, renumbered: UInt64) {
             self.host = host
@@ -111,32 +111,32 @@ public struct IDSequenceDocument: Codable, Hashable, Sendable {
     }
 
     /// The name of the sequence.
-    public var sequence: String
+    package var sequence: String
     /// The way in which the sequence allocates numbers.
-    public var kind: Kind
+    package var kind: Kind
     /// The count of distinct numbers that have been issued.
-    public var issued: UInt64
+    package var issued: UInt64
     /// The highest number that has been issued.
-    public var last: UInt64
+    package var last: UInt64
     /// The total number of renumberings on all hosts.
-    public var renumbered: UInt64
+    package var renumbered: UInt64
     /// The allocation counts of each host, sorted by host name.
-    public var owners: [Owner]
+    package var owners: [Owner]
     /// The mutually reachable hosts that currently allocate numbers together.
     ///
     /// It is absent for an agreed sequence, which uses any quorum.
-    public var hosts: [String]?
+    package var hosts: [String]?
     /// `true` if a recovery holds the sequence until it is resumed; otherwise absent.
-    public var held: Bool?
+    package var held: Bool?
     /// The most recent renumberings of each host, sorted by time.
-    public var latest: [RenumberingDocument]
+    package var latest: [RenumberingDocument]
     /// A warning that is present if a host without a quorum issued non-agreed numbers under the
     /// name of this agreed sequence.
-    public var warning: String?
+    package var warning: String?
     /// The first number of a sequence that was created explicitly.
-    public var start: UInt64?
+    package var start: UInt64?
     /// The highest number that the sequence may issue, if it has a limit.
-    public var max: UInt64?
+    package var max: UInt64?
 
     package init(
         sequence: String, kind: Kind, issued: UInt64, last: UInt64, owners: [Owner],
@@ -160,9 +160,9 @@ public struct IDSequenceDocument: Codable, Hashable, Sendable {
 }
 
 /// The response to `GET /v1/sequences` and `GET /v1/sequences/NAME`.
-public struct IDSequenceList: Codable, Hashable, Sendable {
+package struct IDSequenceList: Codable, Hashable, Sendable {
     /// The sequences, sorted by name.
-    public var sequences: [IDSequenceDocument]
+    package var sequences: [IDSequenceDocument]
 
     package init(sequences: [IDSequenceDocument]) {
         self.sequences = sequences
@@ -188,5 +188,5 @@ extension IDSequenceDocument.Kind {
     /// Decodes a kind, and maps one that a later version added to ``unknown``.
     ///
     /// - Throws: `DecodingError` if the value is not a string.
-    public init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
+    package init(from decoder: any Decoder) throws { self = try decoder.decodeCase(or: .unknown) }
 }

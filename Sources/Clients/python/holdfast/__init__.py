@@ -1,4 +1,4 @@
-"""Locks, leader election, values and tasks from the Holdfast agent on this host.
+"""Singleton processes, locks, leader election, values and tasks from the Holdfast agent on this host.
 
     import holdfast
 
@@ -9,7 +9,7 @@ Times are in seconds. Every error of a request is a subclass of `Error`. Locks, 
 also work with `async with` and `async for`. The other calls block, so use `asyncio.to_thread`.
 """
 
-from ._client import Client, Location, Task
+from ._client import Client, Location, Process, Task
 from ._errors import (
     Busy,
     Conflict,
@@ -17,6 +17,7 @@ from ._errors import (
     InvalidRequest,
     LockLost,
     NotFound,
+    NotReady,
     OutcomeUnknown,
     PermissionDenied,
     Unavailable,
@@ -39,8 +40,10 @@ __all__ = [
     "Lock",
     "LockLost",
     "NotFound",
+    "NotReady",
     "OutcomeUnknown",
     "PermissionDenied",
+    "Process",
     "State",
     "Task",
     "Unavailable",

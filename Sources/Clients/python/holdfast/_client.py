@@ -7,8 +7,9 @@ import builtins
 import contextlib
 import dataclasses
 import os
+import socket
 import time
-from typing import Literal, Sequence, overload
+from typing import Literal, Mapping, Sequence, overload
 
 from ._errors import Conflict, Error, NotFound, OutcomeUnknown
 from ._lock import Lock
@@ -40,6 +41,26 @@ class Location:
     token: int
 
 
+@dataclasses.dataclass(frozen=True)
+class Process(Location):
+    """The process of a job that is ready."""
+
+    #: Where this host accepts connections for the job: `(ip, port)` for its `port`, or the path for
+    #: its `socket`. `None` if the job has neither, or this host is a witness.
+    endpoint: tuple[str, int] | str | None = None
+
+    def connect(self, timeout: float | None = None) -> socket.socket:
+        """Connects to `endpoint`. Raises `ValueError` if there is none, and otherwise `OSError`."""
+        if self.endpoint is None:
+            raise ValueError("the job has no 'port' or 'socket' on this host")
+        if isinstance(self.endpoint, tuple):
+            return socket.create_connection(self.endpoint, timeout)
+        with socket.socket(socket.AF_UNIX) as connection:
+            connection.settimeout(timeout)
+            connection.connect(self.endpoint)
+            return connection.dup()
+
+
 class Client:
     """A client of the agent on this host. Threads and forked processes can share it.
 
@@ -66,6 +87,31 @@ class Client:
         """
         options = {"permits": permits, "on_lost": on_lost, "renewals": True}
         return Lock(self.socket, name, timeout, self.timeout, options)
+
+    def run(self, key: str, spec: Mapping[str, object], timeout: float = 30) -> Process:
+        """Returns the process of a key once it is ready, and starts it from `spec` if there is none.
+
+        `spec` has the fields of a job in a jobs file, such as `{"command": ["worker"], "port": 8007}`.
+        All callers on all hosts get the same process, which keeps the definition that started it.
+        Raises `InvalidRequest` with the name of an invalid field, and `NotReady` if the job has
+        ended or `timeout` is over. It needs the rights of `holdfast run`.
+        """
+        request = target("keys", key, "run", wait=f"{timeout:.3f}", require_ready=1)
+        job = call(self.socket, "POST", request, timeout + self.timeout, dict(spec))
+        endpoint = job.get("endpoint")
+        if endpoint and not endpoint.startswith("/"):
+            host, _, port = endpoint.rpartition(":")
+            endpoint = (host.strip("[]"), int(port))
+        return Process(job["host"], job["pid"], job["token"], endpoint)
+
+    def stop(self, key: str, timeout: float = 30) -> bool:
+        """Stops a job, and returns whether it has exited within `timeout`. Raises `NotFound`."""
+        request = target("keys", key, "stop", wait=f"{timeout:.3f}")
+        return "host" not in call(self.socket, "POST", request, timeout + self.timeout)
+
+    def delete_job(self, key: str) -> bool:
+        """Stops and deletes a job, and returns whether it has exited within 20 s. Raises `NotFound`."""
+        return "host" not in call(self.socket, "DELETE", target("keys", key), _LONG_POLL + self.timeout)
 
     def whereis(self, name: str) -> Location | None:
         """Returns where a job runs or a lock is held, or `None` if it is nowhere."""

@@ -6,7 +6,7 @@ from typing import Any
 
 
 class Error(Exception):
-    """A failed request. Nothing was changed, unless the error is `OutcomeUnknown`."""
+    """A failed request. Nothing was changed, unless the error is `OutcomeUnknown` or `NotReady`."""
 
 
 class Unreachable(Error):
@@ -26,7 +26,7 @@ class PermissionDenied(Error):
 
 
 class NotFound(Error):
-    """The queue or task does not exist."""
+    """The job, queue or task does not exist."""
 
 
 class Conflict(Error):
@@ -41,6 +41,10 @@ class Busy(Error):
     """Another process held the lock until the timeout, or the wait was canceled."""
 
 
+class NotReady(Error):
+    """The job of a `run` has ended, or was not ready in time. It remains defined, and may still start."""
+
+
 class LockLost(Error):
     """The lock was lost while it was held, so the work under it may be incomplete."""
 
@@ -49,6 +53,7 @@ _BY_STATUS = {
     403: PermissionDenied,
     404: NotFound,
     409: Conflict,
+    424: NotReady,
     500: OutcomeUnknown,
     503: Unavailable,
     504: OutcomeUnknown,

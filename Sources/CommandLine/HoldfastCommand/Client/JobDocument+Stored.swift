@@ -8,7 +8,7 @@ extension JobDocument {
     ///
     /// - Throws: `CommandFailure` if the job uses something that a later version added. Without
     ///   that part, a command would print or compare another job than the cluster has.
-    func storedSpec(of key: Key) throws(CommandFailure) -> JobSpec {
+    func storedSpec(of key: HoldfastCore.Key) throws(CommandFailure) -> JobSpec {
         do {
             return try self.spec(of: key)
         } catch {

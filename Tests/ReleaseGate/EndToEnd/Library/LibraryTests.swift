@@ -161,9 +161,10 @@ extension EndToEndTests {
             try await Cluster.runFormed(waiting: { cluster in
                 let clients = Self.clients(cluster)
                 let events = try await clients[2].events()
-                let job = Job(
-                    command: ["/bin/sleep", "1000"], requiredLabels: ["zone": "z2"],
-                    stopGrace: .milliseconds(100))
+                let job: JobDocument = [
+                    "command": ["/bin/sleep", "1000"], "hosts": ["require": ["zone": "z2"]],
+                    "stop": ["grace": "100ms"],
+                ]
                 let processes = try await withThrowingTaskGroup(of: Int32?.self) {
                     group in
                     for client in clients + clients {
@@ -191,8 +192,11 @@ extension EndToEndTests {
                 }
                 #expect(failure?.code == .notFound)
                 // An on-demand job starts on the first query for its location.
-                let lazy = Job(command: ["/bin/sleep", "1000"], startsOnDemand: true)
-                #expect(try await clients[0].run("lazy", lazy, wait: nil).key == "lazy")
+                _ = try await clients[0].apply([
+                    .init(
+                        key: "lazy",
+                        job: ["command": ["/bin/sleep", "1000"], "start": "on-demand"])
+                ])
                 #expect(try await clients[1].whereis("lazy").host != nil)
             })
         }

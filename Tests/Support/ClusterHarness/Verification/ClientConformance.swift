@@ -13,6 +13,8 @@ import Testing
 ///   or the lock is lost. It then prints `released` or `lost`. With `child` it starts a process, with
 ///   `permits` the lock has two, and with `lead` it resigns at a drain. With `notify` it is never
 ///   killed, and with `notify-deaf` it also never releases a lost lock.
+/// - `run KEY PROGRAM FIELD SECONDS` runs a job whose field is 8123 in ten threads, each of which prints
+///   `process HOST PID TOKEN`. `remove KEY` stops and deletes it.
 /// - `states` prints the values under `s/`, and the states of their watch.
 /// - `values`, `basics`, `watch`, `lead VALUE FILE`, `observe`, `task ARGUMENT` and `job` use the other
 ///   functions of a client.
@@ -50,11 +52,11 @@ struct ClientConformance {
     private let cluster: Cluster
     private let command: [String]
     /// The user of the actors, who has only grants, or `nil` if the test cannot change users.
-    private var account: TestAccount? { Privileges.canChangeUser ? .nobody : nil }
+    var account: TestAccount? = Privileges.canChangeUser ? .nobody : nil
 
     /// Runs the scenarios for the actor that `command` starts.
     ///
-    /// The Swift library's other functions have their own tests, so its actor has only locks.
+    /// The Swift library's other functions have their own tests, so its actor has only locks, `states` and `run`.
     static func run(_ command: [String], onlyLocks: Bool = false) throws {
         // These deadlines leave seconds for an agent to restart, and for a holder to react.
         let options = Cluster.Options(
@@ -89,6 +91,10 @@ struct ClientConformance {
             try suite.laterAgent(onlyLocks: onlyLocks)
             if Self.runs("partition", if: options.isNetworked) { try suite.partition() }
             try suite.silentAgent()
+        }
+        // The actors must reach the ports of their hosts, so these have no network namespaces.
+        try Cluster.runFormed(.init(hasPorts: true)) { cluster in
+            try ClientConformance(cluster: cluster, command: command, account: nil).singleProcess()
         }
     }
 
@@ -148,6 +154,44 @@ struct ClientConformance {
         guard self.account != nil else { return }
         let denial = try self.start("hold other 60 STOP").wait(for: "error PermissionDenied")
         #expect(denial.contains("{user: nobody, locks: [other]}"))
+        try self.start("run app/job /bin/true port 60").wait(for: "error PermissionDenied")
+    }
+
+    /// Lets 30 callers ask for the process of one key at once, before and after the loss of its host.
+    private func singleProcess() throws {
+        let (program, starts) = (
+            self.cluster.scratch.path + "/worker", self.cluster.scratch.path + "/starts"
+        )
+        try TestFile.write(
+            """
+            #!/usr/bin/python3 -S
+            import os, socket
+            print(os.getpid(), file=open("\(starts)", "a"), flush=True)
+            server = socket.create_server(("127.0.0.1", int(os.environ["PORT"])))
+            while True:
+                try: server.accept()[0].sendall(b"%d" % os.getpid())
+                except OSError: pass
+            """, to: program)
+        chmod(program, 0o755)
+        func locate(from hosts: [Int]) throws -> (host: String, pid: String, token: UInt64) {
+            let actors = try hosts.map { try self.start("run one \(program) port 60", at: $0) }
+            for actor in actors { try actor.wait(for: "end") }
+            let lines = actors.flatMap { $0.lines.dropLast() }
+            try #require(lines.count == 30 && Set(lines).count == 1, "\(lines)")
+            let words = lines[0].split(separator: " ").map(String.init)
+            return (words[1], words[2], UInt64(words[3]) ?? 0)
+        }
+        #expect(
+            try self.start("run one \(program) prot 60").wait(for: "error InvalidRequest").contains(
+                "'prot'"))
+        let first = try locate(from: [0, 1, 2])
+        let others = self.cluster.hosts.indices.filter { self.cluster.hosts[$0].name != first.host }
+        self.cluster.hosts.first { $0.name == first.host }?.kill()
+        let second = try locate(from: others + [others[0]])
+        #expect(second.host != first.host && second.token > first.token)
+        #expect(TestFile.read(starts) == "\(first.pid)\n\(second.pid)\n")
+        try self.start("remove one", at: others[0]).wait(for: "removed")
+        try self.start("run broken /bin/false port 2", at: others[0]).wait(for: "error NotReady")
     }
 
     private func agentRestart() throws {
@@ -236,6 +280,8 @@ struct ClientConformance {
         #expect(other.lines.count == 1)
         let waiter = try self.start("hold app/silent 200 STOP")
         try self.waitForWaiter(of: "app/silent")
+        let watcher = try self.start("states", at: 1)
+        try watcher.wait(for: "current")
         self.cluster.hosts[1].agent?.signal(SIGSTOP)
         defer { self.cluster.hosts[1].agent?.signal(SIGCONT) }
         #expect(try waiter.number(after: "held") > token)
@@ -243,6 +289,10 @@ struct ClientConformance {
         try paused.stop()
         paused.process.signal(SIGCONT)
         for actor in [holder, other, paused] { try actor.wait(for: "error LockLost") }
+        try watcher.wait(for: "stale")
+        try self.cluster.expectCommand("holdfast kv put s/late 1 --bucket app")
+        self.cluster.hosts[1].agent?.signal(SIGCONT)
+        try watcher.wait(for: "s/late=1")
     }
 
     private func values() throws {

@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"os"
 	"os/exec"
 	"strings"
@@ -33,7 +35,7 @@ func check(err error) {
 	for name, kind := range map[string]error{
 		"Busy": holdfast.ErrBusy, "LockLost": holdfast.ErrLockLost,
 		"PermissionDenied": holdfast.ErrPermissionDenied, "Unreachable": holdfast.ErrUnreachable,
-		"Conflict": holdfast.ErrConflict,
+		"Conflict": holdfast.ErrConflict, "InvalidRequest": holdfast.ErrInvalidRequest, "NotReady": holdfast.ErrNotReady,
 	} {
 		if errors.Is(err, kind) {
 			fmt.Println("error", name, err)
@@ -158,6 +160,23 @@ func task(argument string) {
 	fmt.Println(good.State, good.ExitStatus, bad.State, bad.ExitStatus)
 }
 
+func run(key, program, field, seconds string) {
+	limited, cancel := context.WithTimeout(ctx, must(time.ParseDuration(seconds+"s")))
+	defer cancel()
+	spec := holdfast.Spec{"command": []string{program}, field: 8123, "ready": holdfast.Spec{"tcp": true}}
+	processes := make(chan holdfast.Process)
+	for range [10]int{} {
+		go func() { processes <- must(client.Run(limited, key, spec)) }()
+	}
+	for range [10]int{} {
+		process := <-processes
+		if answer := must(io.ReadAll(must(net.Dial(process.Network, process.Endpoint)))); string(answer) != fmt.Sprint(process.PID) {
+			panic(answer)
+		}
+		fmt.Println("process", process.Host, process.PID, process.Token)
+	}
+}
+
 func job() {
 	run, _ := holdfast.CurrentJob()
 	check(run.NotifyReady())
@@ -198,6 +217,12 @@ func main() {
 		check(election.Observe(ctx, func(entry *holdfast.Entry) { show("leader", entry) }))
 	case "task":
 		task(words[0])
+	case "run":
+		run(words[0], words[1], words[2], words[3])
+	case "remove":
+		if must(client.Stop(ctx, words[0])) && must(client.DeleteJob(ctx, words[0])) {
+			fmt.Println("removed")
+		}
 	case "job":
 		job()
 	}

@@ -11,6 +11,14 @@ enum ConformanceActor {
         do {
             switch CommandLine.arguments[1] {
             case "count": try await Self.count(words[0], trace: words[1])
+            case "run":
+                try await Self.run(
+                    words[0], program: words[1], field: words[2],
+                    wait: .seconds(Double(words[3]) ?? 0))
+            case "remove":
+                guard try await Self.client.stop(words[0]).host == nil else { break }
+                try await Self.client.deleteJob(words[0])
+                Self.say("removed")
             case "states":
                 for try await change in try await Self.client.watch(
                     prefix: "s/", in: "app", withState: true)
@@ -27,6 +35,7 @@ enum ConformanceActor {
             let names: [HoldfastError.Code: String] = [
                 .busy: "Busy", .lockLost: "LockLost", .notPermitted: "PermissionDenied",
                 .unreachable: "Unreachable", .conflict: "Conflict",
+                .invalidRequest: "InvalidRequest", .notReady: "NotReady",
             ]
             Self.say("error \(names[error.code] ?? "\(error.code)") \(error.cause) \(error.hint)")
         }
@@ -36,6 +45,20 @@ enum ConformanceActor {
 
     private static func say(_ text: String, to file: Int32 = STDOUT_FILENO) {
         _ = write(file, text + "\n", text.utf8.count + 1)
+    }
+
+    private static func run(_ key: String, program: String, field: String, wait: Duration)
+        async throws
+    {
+        let job: JobDocument = ["command": ["\(program)"], field: 8123, "ready": ["tcp": true]]
+        try await withThrowingTaskGroup(of: JobProcess.self) { group in
+            for _ in 0..<10 { group.addTask { try await Self.client.run(key, job, wait: wait) } }
+            for try await process in group {
+                guard case .tcp(let host, 8123)? = process.endpoint, host.hasPrefix("127.0.0.")
+                else { continue }
+                Self.say("process \(process.host) \(process.pid) \(process.token)")
+            }
+        }
     }
 
     private static func count(_ name: String, trace: String) async throws {
