@@ -21,6 +21,8 @@ struct SimulatedInterface: Sendable {
     var timerID: UInt64 = 0
     /// The launches of this host that have addresses.
     var launches: [RunID: LaunchSpec] = [:]
+    /// A run that was claimed just before a fault has a whole term from its launch.
+    var lastLaunch = VirtualTime.zero
 
     func has(_ address: IPPrefix, at now: VirtualTime) -> Bool {
         self.expiries.contains { $0.key.bytes == address.bytes && $0.value > now }
@@ -78,7 +80,8 @@ extension Simulation {
                 self.deliverToAgent(host, .labelsChanged(self.labels(of: host)))
             }
             if self.settings.isCalm, !isUp,
-                self.now - fault.start > self.settings.lease.leaseDuration + .seconds(1),
+                self.now - max(fault.start, self.hosts[host].interface.lastLaunch) > self.settings
+                    .lease.leaseDuration + .seconds(1),
                 let name = self.hosts[host].children.keys.min()
             {
                 self.checker.fail(
@@ -146,6 +149,7 @@ extension Simulation {
                 .agentReceives(host, incarnation: self.hosts[host].agentIncarnation, event),
                 at: self.now)
         } else if let spec = self.hosts[host].interface.launches[name] {
+            self.hosts[host].interface.lastLaunch = self.now
             self.sendToGuard(host, .launch(spec), after: .milliseconds(1))
         }
     }
