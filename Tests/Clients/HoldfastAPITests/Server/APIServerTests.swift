@@ -268,6 +268,10 @@ struct APIServerTests {
         let server = try TestServer()
         defer { server.stop() }
         for key in ["one", "two", "three"] { try server.apply([key]) }
+        // The end of a deployment can be logged after its response.
+        let early = try RawSocket(server.socket)
+        early.transmit("GET /v1/events?follow=1&since=1 HTTP/1.1\r\n\r\n")
+        _ = early.receive(until: "(apply three) has succeeded")
         let all = try server.call(.listEvents).events
         let first = try #require(all.last { $0.key == "one" })
         let recent = try server.call(EndpointRequest(.recentEvents).with(.sinceIndex, first.index))
