@@ -200,6 +200,13 @@ extension Simulation {
         // No host answers a probe, because mutual exclusion must not depend on that.
         case .checkGateways, .probe: break
         case .add(let seconds):
+            // An overlap would also need a failed removal and a failover within a second, which is rare.
+            let latest = self.hosts[host].clock.read(at: self.now).clocks.advanced(
+                by: .seconds(seconds) + .milliseconds(1250))
+            if self.hosts[host].interface.order?.lease.map({ latest.hasReached($0.end) }) != false {
+                self.checker.fail(
+                    .addressIsExclusive, "\(address) can outlive the lease of \(self.names[host])")
+            }
             if !self.hosts[host].interface.has(address, at: self.now) {
                 self.log(host, "kernel", "adds \(address)")
             }
