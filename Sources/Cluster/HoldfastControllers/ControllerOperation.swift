@@ -47,7 +47,8 @@ package typealias ControllerOperationID = UInt64
 /// The outcome of a `ControllerOperation`.
 package enum ControllerOperationResult: Equatable, Sendable {
     case done
-    case deployment(DeploymentRequest.Result)
+    /// `superseded` has the deployments that this request has ended, even if it was then refused.
+    case deployment(DeploymentRequest.Result, superseded: [UInt64])
     case numbers(ClosedRange<UInt64>)
     /// The definition was not saved, because too many jobs were deleted in the last minute.
     case rateLimited

@@ -40,7 +40,11 @@ final class DeploymentService {
             onFailure: { completion(.failure($0)) }
         ) {
             self.node.controllers.submit(.deploy(request)) { result in
-                guard case .deployment(let result) = result else { return }
+                guard case .deployment(let result, let superseded) = result else { return }
+                for number in superseded {
+                    let action = "\(request.options.kind.verb) (supersede deployment \(number))"
+                    auditor.record(AuditRecord(action, key: nil, .done))
+                }
                 self.finish(request, result, restored, auditor, completion)
             }
             return {
@@ -59,16 +63,6 @@ final class DeploymentService {
             + (request.jobs.count == 1
                 ? "the job"
                 : request.continues != nil ? "the jobs" : "any of the \(request.jobs.count) jobs")
-        // A request can end other deployments without changing a job, even if it is then refused.
-        let ledger = self.node.cache.deployments
-        if let number = request.continues
-            ?? ledger.rows.last(where: { $0.nonce == request.nonce })?.number
-        {
-            for row in ledger.rows where row.successor == number {
-                auditor.record(
-                    AuditRecord("\(verb) (supersede deployment \(row.number))", key: nil, .done))
-            }
-        }
         switch result {
         case .refused(let refusal): completion(.failure(self.failure(summary, refusal)))
         case .unknown(let number):

@@ -66,8 +66,8 @@ struct DeploymentStager: Controller {
                 requests.append(.node(request, .job(id, index: index)))
             }
             guard let result = self.stagings[id]?.result else { continue }
-            self.stagings[id] = nil
-            requests.append(.effect(.reply(id, .deployment(result))))
+            let superseded = self.stagings.removeValue(forKey: id)?.superseded.sorted() ?? []
+            requests.append(.effect(.reply(id, .deployment(result, superseded: superseded))))
         }
         let writers = ids.filter { self.stagings[$0]?.needsLedger(at: now) == true }
         guard !self.isLedgerBusy, !writers.isEmpty else { return requests }

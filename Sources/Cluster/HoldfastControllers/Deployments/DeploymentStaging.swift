@@ -20,6 +20,8 @@ struct DeploymentStaging: Sendable {
 
     let request: DeploymentRequest
     private(set) var result: DeploymentRequest.Result?
+    /// The deployments that this request has ended, or may have ended by a write that is in doubt.
+    private(set) var superseded: Set<UInt64> = []
     private var phase = Phase.opening
     /// The phase for which the ledger request in flight was made.
     private var editedPhase: Phase?
@@ -102,6 +104,7 @@ struct DeploymentStaging: Sendable {
             for number in self.owners where ledger[number]?.isOpen == true {
                 ledger[number]?.successor = row.number
                 ledger[number]?.enter(.superseded, at: time)
+                self.superseded.insert(number)
             }
         case .committing:
             guard row.batchCount == self.row?.batchCount else { return }
@@ -127,6 +130,9 @@ struct DeploymentStaging: Sendable {
 
     /// Handles the ledger that a quorum has returned after `edit`.
     mutating func receive(_ ledger: DeploymentLedger, _ cache: ClusterCache, at now: EventTime) {
+        self.superseded = self.superseded.filter { [number = self.row?.number] in
+            ledger[$0] == nil || ledger[$0]?.successor == number
+        }
         guard self.editedPhase == self.phase else { return }
         let row = self.ownRow(in: ledger)
         if row?.updatedAt != self.ownRow(in: self.ledger)?.updatedAt { self.renewedAt = now.clocks }

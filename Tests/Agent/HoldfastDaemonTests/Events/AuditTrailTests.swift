@@ -43,7 +43,12 @@ struct AuditTrailTests {
                 open.isLast = false
                 service.deployments.deploy(open) { _ in
                     service.apply([(key, spec)], auditor: Auditor { records.append($0) }) { _ in
-                        promise.succeed(records)
+                        var late = DeploymentRequest(.init(.apply), [], nonce: 2)
+                        late.continues = 3
+                        service.deployments.deploy(late, auditor: Auditor { records.append($0) }) {
+                            _ in
+                            promise.succeed(records)
+                        }
                     }
                 }
             }

@@ -12,7 +12,7 @@ extension Simulation {
         _ result: ControllerOperationResult, of work: ControllerOperation, on host: Int
     ) {
         switch (work, result) {
-        case (.deploy(let request), .deployment(let result)):
+        case (.deploy(let request), .deployment(let result, _)):
             self.handle(result, of: request, on: host)
         case (.reserveAddresses(_, let run), _): self.finishReservation(of: run, result, on: host)
         case (.saveRevision(let key, let revision), .done):

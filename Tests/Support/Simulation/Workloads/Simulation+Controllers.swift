@@ -223,8 +223,8 @@ extension Simulation {
 
     private static func text(_ result: ControllerOperationResult) -> String {
         switch result {
-        case .deployment(.staged(let row, _)): row.summary
-        case .deployment(.refused(.conflict(let key, _))): "\(key) has changed"
+        case .deployment(.staged(let row, _), _): row.summary
+        case .deployment(.refused(.conflict(let key, _)), _): "\(key) has changed"
         default: "\(result)"
         }
     }
