@@ -33,6 +33,8 @@ package struct ControllerManager: Sendable {
 
     private var runners: [any AnyControllerRunner]
     private var lastRequest: RequestID = 0
+    /// The index of the runner that has sent each outstanding request.
+    private var senders: [RequestID: Int] = [:]
 
     package init(_ settings: Settings, randomness: SeededRandom) {
         self.runners = [
@@ -75,9 +77,8 @@ package struct ControllerManager: Sendable {
 
     /// Handles the node's response to a `send` or `runAlertHook` effect.
     package mutating func receive(_ response: NodeResponse, for id: RequestID, at now: EventTime) {
-        for index in self.runners.indices {
-            self.runners[index].receive(response, for: id, at: now)
-        }
+        guard let index = self.senders.removeValue(forKey: id) else { return }
+        self.runners[index].receive(response, for: id, at: now)
     }
 
     /// Runs the controllers that are due, and returns their effects in order.
@@ -85,7 +86,9 @@ package struct ControllerManager: Sendable {
     {
         var effects: [ControllerEffect] = []
         for index in self.runners.indices {
+            let previous = self.lastRequest
             effects += self.runners[index].reconcile(cache, at: now, &self.lastRequest)
+            for id in previous..<self.lastRequest { self.senders[id + 1] = index }
         }
         for case .send(_, .changeEntry(_, let change, _)) in effects {
             let condition =

@@ -24,6 +24,10 @@ struct ControllerRunner<Base: Controller>: AnyControllerRunner {
     private var backlog: ArraySlice<ControllerRequest<Base.Tag>> = []
     /// The responses that are withheld for a backoff, oldest first.
     private var withheld: [(dueNanoseconds: Int64, response: NodeResponse, tag: Base.Tag)] = []
+    /// The monotonic time at which the backlog or a withheld response is due.
+    ///
+    /// It is stored because `schedule` follows every input, and each use of a generic collection looks up its type.
+    private var queuedNanoseconds = Int64.max
 
     init(_ controller: Base) { self.controller = controller }
 
@@ -37,6 +41,7 @@ struct ControllerRunner<Base: Controller>: AnyControllerRunner {
 
     mutating func receive(_ response: NodeResponse, for id: RequestID, at now: EventTime) {
         guard let tag = self.inFlight.removeValue(forKey: id) else { return }
+        defer { self.updateQueuedTime() }
         guard let delay = self.controller.backoff(after: response, for: tag) else {
             return self.deliver(response, for: tag)
         }
@@ -57,8 +62,14 @@ struct ControllerRunner<Base: Controller>: AnyControllerRunner {
             self.roundNanoseconds = min(
                 self.roundNanoseconds ?? .max, now + interval.wholeNanoseconds)
         }
-        if self.isDirty || !self.backlog.isEmpty && self.hasCapacity { return now }
-        return min(self.roundNanoseconds ?? .max, self.withheld.first?.dueNanoseconds ?? .max)
+        return self.isDirty
+            ? now : max(now, min(self.roundNanoseconds ?? .max, self.queuedNanoseconds))
+    }
+
+    private mutating func updateQueuedTime() {
+        self.queuedNanoseconds =
+            !self.backlog.isEmpty && self.hasCapacity
+            ? .min : self.withheld.first?.dueNanoseconds ?? .max
     }
 
     private var hasCapacity: Bool { self.inFlight.count < Base.maxInFlight }
@@ -94,6 +105,7 @@ struct ControllerRunner<Base: Controller>: AnyControllerRunner {
         }
         // An empty slice would keep its storage.
         if self.backlog.isEmpty { self.backlog = [] }
+        self.updateQueuedTime()
         return effects
     }
 
