@@ -9,7 +9,6 @@ import HoldfastRunCore
 /// The hooks, probes and commands of a run.
 extension Runner {
     func start(_ task: RunTask) {
-        guard !self.isExcused(task) else { return self.answers.append(.taskFinished(task, nil)) }
         switch task {
         case .preStart(let index):
             let hook = self.run.plan.job.preStart[index]
@@ -39,13 +38,6 @@ extension Runner {
                 self.answers.append(.taskFinished(task, error))
             }
         }
-    }
-
-    /// Returns whether a task is a health probe that cannot judge the job, because an address is missing (G31).
-    func isExcused(_ task: RunTask) -> Bool {
-        guard case .healthProbe = task, self.machine.isReady, !self.run.spec.addresses.isEmpty
-        else { return false }
-        return !InterfaceAddress.areFloating(self.run.spec.addresses)
     }
 
     func cancel(_ task: RunTask) {

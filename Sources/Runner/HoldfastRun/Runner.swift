@@ -3,6 +3,7 @@ import CHoldfastRun
 import Glibc
 import HoldfastCore
 import HoldfastGuardCore
+import HoldfastLinux
 import HoldfastRunCore
 
 /// The event loop of `holdfast-run`, which executes the effects of `RunStateMachine`.
@@ -185,9 +186,13 @@ final class Runner {
 
     private func deliverAnswers() {
         while !self.answers.isEmpty {
-            var event = self.answers.removeFirst()
-            if case .taskFinished(let task, _?) = event, self.isExcused(task) {
-                event = .taskFinished(task, nil)
+            let event = self.answers.removeFirst()
+            switch event {
+            case .start, .timer, .taskFinished:
+                let addresses = self.run.spec.addresses
+                self.machine.hasAddresses =
+                    addresses.isEmpty || InterfaceAddress.areFloating(addresses)
+            default: break
             }
             for effect in self.machine.receive(event, at: Self.now) {
                 self.perform(effect)
@@ -196,11 +201,6 @@ final class Runner {
     }
 
     private func perform(_ effect: RunEffect) {
-        switch effect {
-        case .start(.preStart), .startMain, .execute:
-            PreparedRun.waitForGuard(toAdd: self.run.spec.addresses)
-        default: break
-        }
         switch effect {
         case .report(let report): RunnerProgram.send(report)
         case .start(let task): self.start(task)

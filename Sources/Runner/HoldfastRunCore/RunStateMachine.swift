@@ -29,13 +29,14 @@ package struct RunStateMachine: Sendable {
     /// The delay of a wake-up above which the runner assumes that it was frozen.
     private static let gapThreshold = Duration.seconds(1)
     private static let sigcont: Int32 = 18
+    /// How often a run looks for its floating addresses, because the guard sends no notice.
+    private static let addressInterval = Duration.milliseconds(5)
 
     let plan: RunnerPlan
     private let stopSignal: Int32
     private let processID: Int32
 
     var phase = Phase.preparing
-    package var isReady: Bool { self.phase == .ready }
     var hasFailed = false
     var isStopping = false
     /// The time for which the runner has been awake.
@@ -45,6 +46,12 @@ package struct RunStateMachine: Sendable {
     var effects: [RunEffect] = []
 
     var hook: RunTask?
+    /// Whether all floating addresses of the run are usable, as of the next event (G30).
+    package var hasAddresses = true
+    /// The index of the hook, or of the command after the hooks, that waits for those addresses.
+    ///
+    /// `clock` stands still meanwhile. The guard ends a run that has waited for a lease term (G31).
+    private var delayedStep: Int?
     /// The one probe or listener check that may run at a time.
     var check: TimedTask?
     var reload: ReloadState?
@@ -93,6 +100,7 @@ package struct RunStateMachine: Sendable {
         consider(self.status.flatMap(self.statusLimiter.dueTime))
         if self.isSupervised {
             consider(self.check?.deadline)
+            if self.delayedStep != nil { return self.clock + Self.addressInterval }
             if let deadline = self.health.exitDeadline {
                 consider(deadline)
             } else if self.phase == .ready {
@@ -138,6 +146,7 @@ package struct RunStateMachine: Sendable {
         let last = self.lastEventAt ?? now
         let expected = self.nextWakeUp ?? now
         self.lastEventAt = now
+        guard self.delayedStep == nil else { return }
         // mutant g3FrozenJobIsNotJudged: return self.clock += now - last
         if case .thawed = event {
             self.forgetGap()
@@ -165,6 +174,7 @@ package struct RunStateMachine: Sendable {
         self.superviseReload()
         self.pollHandover()
         guard self.isSupervised else { return }
+        if let index = self.delayedStep.take() { return self.startHook(index) }
         if self.phase == .ready { self.superviseHealth() } else { self.superviseStart() }
     }
 
@@ -172,6 +182,7 @@ package struct RunStateMachine: Sendable {
 
     private mutating func startHook(_ index: Int) {
         guard self.phase == .preparing else { return }
+        guard self.hasAddresses else { return self.delayedStep = index }
         if index < self.plan.job.preStart.count {
             self.hook = .preStart(index)
             return self.effects.append(.start(.preStart(index)))

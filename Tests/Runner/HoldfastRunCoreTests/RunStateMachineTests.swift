@@ -341,4 +341,35 @@ struct RunStateMachineTests {
         #expect(answers[1] == .refused(.starting) && answers[3] == .refused(.busy))
         #expect(answers[2] == .failed("the command timed out after 1m30s") && answers[4] == .done)
     }
+
+    @Test("A run waits for its addresses after a hook, unless it is stopped")
+    func missingAddressDelaysStart() {
+        var run = Run(executes: false) {
+            $0.job.preStart = [.init(command: ["a"]), .init(command: ["b"])]
+            $0.job.ready = ReadinessCheck(waitsForNotification: true, timeout: .seconds(1))
+        }
+        (run.machine.hasAddresses, run.effects) = (false, [])
+        run.send(.taskFinished(.preStart(0), nil))
+        run.wait(.seconds(3))
+        #expect(run.effects.isEmpty)
+        run.machine.hasAddresses = true
+        var stopped = run
+        stopped.send(.request(.stop(isFenced: false)))
+        stopped.wait(.milliseconds(100))
+        #expect(stopped.effects == [.report(.exited(.exited(code: 0))), .exit])
+        run.wait(.milliseconds(100))
+        #expect(run.effects == [.start(.preStart(1))])
+    }
+
+    @Test("Health probes pause while an address is missing")
+    func missingAddressPausesProbes() {
+        var run = Run { $0.job.health = HealthCheck(probe: .tcp(port: 1)) }
+        run.send(.taskFinished(Self.probe, nil))
+        (run.machine.hasAddresses, run.effects) = (false, [])
+        run.wait(.seconds(300))
+        #expect(run.failure == nil && !run.effects.contains(.start(Self.probe)))
+        run.machine.hasAddresses = true
+        run.wait(.seconds(300))
+        #expect(run.failure?.cause == .unhealthy)
+    }
 }

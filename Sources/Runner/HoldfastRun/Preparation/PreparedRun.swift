@@ -40,7 +40,6 @@ struct PreparedRun {
         if let tag = getenv("HOLDFAST_GUARD_RUN") {
             self.environment.runnerEntries.append("HOLDFAST_GUARD_RUN=" + String(cString: tag))
         }
-        Self.waitForGuard(toAdd: spec.addresses)
         self.startAlarm()
         defer { holdfast_run_set_alarm(0) }
         if plan.job.preStart.contains(where: { $0.runsAsRoot }) {
@@ -65,17 +64,6 @@ struct PreparedRun {
         }
         if plan.usesNotifications { self.notifySocket = try NotifySocket(spec, plan) }
         try Sandbox.enter(plan, self.identity)
-    }
-
-    /// Waits until hooks and the command can use the run's floating addresses (G30).
-    ///
-    /// It polls, because the guard sends no notice. The guard ends a run that has waited for a lease term (G31).
-    static func waitForGuard(toAdd addresses: [IPPrefix]) {
-        var milliseconds: UInt32 = 0
-        while !addresses.isEmpty, !InterfaceAddress.areFloating(addresses) {
-            milliseconds = min(milliseconds + 1, 100)
-            usleep(milliseconds * 1000)
-        }
     }
 
     /// Makes the kernel kill the runner if a file system blocks it for the ready timeout.

@@ -37,6 +37,7 @@ extension RunStateMachine {
             self.recordHealthProbe(
                 RunStepFailure("the probe timed out after \(settings.timeout.text)"))
         } else if let next = self.health.nextProbe, self.clock >= next {
+            guard self.hasAddresses else { return self.recordHealthProbe(nil) }
             self.health.nextProbe = nil
             self.check = TimedTask(
                 task: .healthProbe(probe), deadline: self.clock + settings.timeout)
@@ -46,7 +47,8 @@ extension RunStateMachine {
 
     mutating func recordHealthProbe(_ failure: RunStepFailure?) {
         self.scheduleHealthProbe()
-        guard let failure, let retries = self.plan.job.health?.retries else {
+        // A probe cannot judge a job whose address is missing (G31).
+        guard let failure, self.hasAddresses, let retries = self.plan.job.health?.retries else {
             self.health.misses = 0
             return
         }
