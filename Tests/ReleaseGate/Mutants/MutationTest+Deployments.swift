@@ -1,41 +1,147 @@
 import HoldfastCore
+import HoldfastNode
 import HoldfastRecords
 import HoldfastSimulation
 
 /// The mutants of deployments (C25, C32 to C37).
 extension MutationTest {
-    static let deploymentTests: [MutationTest] = Self.simulatedDeployments + Self.deploymentSteps
+    static let deploymentTests: [MutationTest] =
+        Self.simulatedDeployments + Self.scriptedDeployments + Self.deploymentSteps
 
     private static let simulatedDeployments: [MutationTest] =
         ([
             (.c25RevisionIsSaved, [.revisions]),
-            (.c32DeploymentNeedsTurn, [.stopsDoNotOverlap]),
             (.c33LedgerCompareAndSwap, [.laterDeploymentWins]),
             (.c33OwnerEndsFirst, [.laterDeploymentWins]),
             (.c33RestartSupersedesNothing, [.laterDeploymentWins]),
-            (.c33NoSkipBehindStaging, [.laterDeploymentWins, .successIsTrue]),
-            (.c33OnlyConfirmedIsSkipped, [.successIsTrue, .stopsDoNotOverlap]),
             (.c33CommitIsAwaited, [.laterDeploymentWins]),
-            (.c33AllMarksAreAwaited, [.successIsTrue]),
             (.c33StagingIsAbandoned, [.deploymentsEnd]),
-            (.c34StepNamesDeployment, [.laterDeploymentWins, .successIsTrue]),
-            (.c35MigrationIsNotRestarted, [.deploymentIsHarmless]),
             (.c35OnlyRestorationSkips, [.deploymentIsHarmless]),
-            (.c35RestoredMigrationIsSkipped, [.deploymentIsHarmless]),
-            (.c36MigrationIsAwaited, [.successIsTrue]),
             (.c36DependencyIsAwaited, [.successIsTrue]),
             (.c36MinimumHealthyTime, [.successIsTrue, .stopsDoNotOverlap]),
-            (.c36FailureStopsAllSteps, [.successIsTrue]),
-            (.c36StopNeedsHost, [.deploymentIsHarmless]),
-            (.c36WaitHasTimeout, [.deploymentsEnd]),
-            (.c37FailureUnconfirms, [.successIsTrue]),
-            (.c37FallbackIsConfirmed, [.successIsTrue]),
-            (.c37UndoTakesWholeRelease, [.successIsTrue]),
-            (.c37RollbackRaisesNoRole, [.deploymentIsHarmless]),
-            (.x2FenceOutlastsStaging, [.laterDeploymentWins]),
         ] as [(Mutant, Set<Violation.Rule>)]).map {
             Self.randomized(.deployments, $0, violates: $1)
         }
+
+    private typealias Jobs = DeploymentScenario
+
+    /// The clauses that need a sequence of requests which random clients rarely send.
+    private static let scriptedDeployments: [MutationTest] = [
+        Self.scripted(.c32DeploymentNeedsTurn, "an instance is moving", .stopsDoNotOverlap) {
+            let target = (($0.simulation.holder(of: Jobs.pool[2]) ?? 0) + 1) % 3
+            $0.simulation.request(
+                .change(Jobs.pool[2], .move(to: $0.simulation.names[target])), on: 0)
+            let token = $0.simulation.chosen(Jobs.pool[2])?.token
+            _ = $0.simulation.run(within: .seconds(20)) {
+                $0.chosen(Jobs.pool[2])?.token != token
+                    && $0.chosen(Jobs.pool[2])?.isServing == true
+            }
+            $0.apply(Jobs.release(2, of: Jobs.pool))
+            $0.awaitEnd(as: .succeeded)
+        },
+        Self.scripted(
+            .c33NoSkipBehindStaging, "an unchanged file overtakes a batch", .laterDeploymentWins
+        ) {
+            $0.open([])
+            $0.apply(Jobs.release(1, of: [Jobs.database]))
+            $0.commit(Jobs.release(2, of: [Jobs.database]))
+            $0.awaitEnd(as: .succeeded)
+        },
+        Self.scripted(.c33OnlyConfirmedIsSkipped, "a bad release is repeated", .successIsTrue) {
+            for _ in 0..<2 {
+                $0.apply(Jobs.release(2, of: [Jobs.database], isGood: false))
+                $0.awaitEnd(as: .failed)
+            }
+        },
+        Self.scripted(.c33AllMarksAreAwaited, "the controller misses a batch", .successIsTrue) {
+            $0.simulation.cut(1, 0, for: .seconds(10))
+            $0.open(Jobs.release(1, of: [Jobs.newJob]))
+            $0.simulation.run(for: .milliseconds(50))
+            $0.simulation.healNetwork()
+            $0.commit([])
+            $0.awaitEnd(as: .succeeded)
+        },
+        Self.scripted(.c35MigrationIsNotRestarted, "a migration is running", .deploymentIsHarmless)
+        {
+            $0.simulation.request(.change(Jobs.migration, .start), on: 0)
+            _ = $0.simulation.run(within: .seconds(5)) { $0.holder(of: Jobs.migration) != nil }
+            $0.simulation.request(.change(Jobs.migration, .restart), on: 0)
+            $0.awaitEnd(as: .succeeded)
+        },
+        Self.scripted(
+            .c35RestoredMigrationIsSkipped, "a migration is undone", .deploymentIsHarmless
+        ) {
+            Self.deployAndUndo([Jobs.migration], as: .administrator, &$0)
+        },
+        Self.scripted(.c36MigrationIsAwaited, "another file's migration has failed", .successIsTrue)
+        {
+            $0.apply(Jobs.release(2, of: [Jobs.migration], isGood: false))
+            $0.awaitEnd(as: .failed)
+            $0.apply(Jobs.release(2, of: Jobs.pool))
+            $0.awaitEnd(as: .failed)
+        },
+        Self.scripted(.c36FailureStopsAllSteps, "a job fails beside a pool", .successIsTrue) {
+            $0.apply(
+                Jobs.release(2, of: [Jobs.database], isGood: false) + Jobs.release(2, of: Jobs.pool)
+            )
+            $0.awaitEnd(as: .failed)
+        },
+        Self.scripted(.c36StopNeedsHost, "no host can run a change", .deploymentIsHarmless) {
+            $0.apply(Jobs.release(2, of: [Jobs.database], hasHost: false))
+            $0.awaitEnd(as: .failed)
+        },
+        Self.scripted(.c36WaitHasTimeout, "no host can run a new job", .deploymentsEnd) {
+            $0.apply(Jobs.release(1, of: [Jobs.newJob], hasHost: false))
+            $0.awaitEnd(as: .failed)
+        },
+        Self.scripted(.c37FailureUnconfirms, "two releases fail", .successIsTrue, Self.failTwice),
+        Self.scripted(.c37FallbackIsConfirmed, "two releases fail", .successIsTrue, Self.failTwice),
+        Self.scripted(.c37UndoTakesWholeRelease, "one instance is named", .successIsTrue) {
+            Self.deployAndUndo(Jobs.pool, as: .administrator, &$0)
+        },
+        Self.scripted(.c37RollbackRaisesNoRole, "an operator rolls back", .deploymentIsHarmless) {
+            Self.deployAndUndo([Jobs.database], as: .operator, &$0)
+        },
+        Self.scripted(.x2FenceOutlastsStaging, "a deletion overtakes a batch", .laterDeploymentWins)
+        {
+            $0.open([])
+            $0.apply([(Jobs.newJob, .delete)])
+            $0.simulation.run(for: .seconds(2))
+            $0.simulation.triggerTombstoneGC(on: 0)
+            $0.commit(Jobs.release(1, of: [Jobs.newJob]))
+            $0.awaitEnd(as: .succeeded)
+        },
+    ]
+
+    private static func scripted(
+        _ mutant: Mutant, _ name: String, _ rule: Violation.Rule,
+        _ script: @escaping @Sendable (inout DeploymentScenario) -> Void
+    ) -> MutationTest {
+        MutationTest(mutant, .scenario(name), violates: [rule], maxSeeds: 20) { seed in
+            var scenario = DeploymentScenario(seed: seed)
+            script(&scenario)
+            return scenario.simulation.violation
+        }
+    }
+
+    private static func deployAndUndo(
+        _ keys: [Key], as role: JobRole, _ scenario: inout DeploymentScenario
+    ) {
+        scenario.apply(Jobs.release(2, of: keys))
+        scenario.awaitEnd(as: .succeeded)
+        scenario.options.role = role
+        scenario.undo(keys[0])
+        scenario.awaitEnd(as: .succeeded)
+    }
+
+    private static func failTwice(_ scenario: inout DeploymentScenario) {
+        for version in 2...3 {
+            scenario.apply(Jobs.release(version, of: [Jobs.database], isGood: false))
+            scenario.awaitEnd(as: .failed)
+        }
+        scenario.undo(Jobs.database)
+        scenario.awaitEnd(as: .succeeded)
+    }
 
     /// The clauses that a controller also checks in its cache, or whose race is very narrow.
     private static let deploymentSteps: [MutationTest] = [
@@ -54,6 +160,14 @@ extension MutationTest {
         Self.unit(.c33DeletionClosesMark, "a deleted job is not promoted", .laterDeploymentWins) {
             let deleted = Self.changed(Self.staged(), .remove(request: Self.request))
             return Self.changed(deleted, by: 1, .promote(.init())) == nil
+        },
+        Self.unit(
+            .c34StepNamesDeployment, "a late promotion meets a later mark", .laterDeploymentWins
+        ) {
+            var staging = DeploymentStep.Staging()
+            staging.owner = 1
+            let staged = Self.changed(Self.deployed(), by: 2, .stage(.delete, staging))
+            return staged != nil && Self.changed(staged, by: 1, .promote(.init())) == nil
         },
         Self.unit(.c34StepNamesPhase, "a late promotion does not advance a revert", .successIsTrue)
         {

@@ -39,7 +39,8 @@ struct DeploymentWorkload: Sendable {
 extension Simulation {
     /// Advances the clients by one tick.
     mutating func stepDeployments() {
-        guard self.settings.hasDeployments, !self.haveFaultsEnded else { return }
+        guard self.settings.hasDeployments, !self.haveFaultsEnded, self.settings.faultPhase > .zero
+        else { return }
         guard !self.deployments.releases.isEmpty else { return self.applyRelease(isGood: true) }
         // Most clients start from a working release.
         guard self.checker.deployments.hasDelivered || self.now > .zero + .seconds(10) else {

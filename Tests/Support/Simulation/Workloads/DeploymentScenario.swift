@@ -1,0 +1,99 @@
+import HoldfastControllers
+package import HoldfastCore
+import HoldfastNode
+package import HoldfastRecords
+
+/// A cluster without random faults or clients, which has a working release and is deployed to by a script.
+package struct DeploymentScenario {
+    package static let pool = Array(DeploymentWorkload.pool.prefix(3))
+    package static let migration = DeploymentWorkload.migration
+    package static let database = DeploymentWorkload.database
+    /// A job that the first release does not have.
+    package static let newJob = DeploymentWorkload.report
+
+    package var simulation: Simulation
+    /// The options of the following deployments.
+    package var options = Deployment.Options(.apply)
+    /// The jobs of the first batch, and its deployment, until `commit` sends the second.
+    private var opened: (jobs: [DeploymentRequest.Job], number: UInt64?) = ([], nil)
+
+    package init(seed: UInt64) {
+        var settings = SimulationSettings.faultFree(seed: seed)
+        (settings.hasDeployments, settings.isCalm) = (true, true)
+        (settings.tombstoneThreshold, settings.tombstoneGCInterval) = (1, .seconds(2))
+        self.simulation = Simulation(settings)
+        self.simulation.checker.deployments.hasInterference = false
+        self.options.minimumHealthyTime =
+            self.simulation.checker.deployments.minimumHealthyTime + .seconds(1)
+        self.simulation.run(for: .seconds(3))
+        self.apply(Self.release(1, of: Self.pool + [Self.migration, Self.database]))
+        self.awaitEnd(as: .succeeded)
+    }
+
+    /// Returns a version of some jobs, whose runs fail unless `isGood`.
+    package static func release(
+        _ version: Int, of keys: [Key], isGood: Bool = true, hasHost: Bool = true
+    ) -> [(Key, DeploymentTarget)] {
+        keys.map { key in
+            var spec = JobSpec(command: ["job", "\(version)"])
+            let isMigration = key == Self.migration
+            spec.restart = RestartPolicy(
+                condition: isMigration ? .never : .always, delay: .milliseconds(200))
+            (spec.restart.moveAfter, spec.stop.grace) = (nil, .seconds(1))
+            spec.environment =
+                SimulatedJobBehavior(exitCode: !isGood ? 1 : isMigration ? 0 : nil).environment
+            if key.template != nil { spec.dependencies = [Self.migration] }
+            if !hasHost { spec.placement.require = [.init(name: "gpu", value: "yes")] }
+            return (key, DeploymentTarget(spec))
+        }
+    }
+
+    package mutating func apply(_ jobs: [(Key, DeploymentTarget)]) {
+        self.send(jobs.map { .init($0, $1) })
+    }
+
+    /// Sends the first of two batches.
+    package mutating func open(_ targets: [(Key, DeploymentTarget)]) {
+        let jobs = targets.map { DeploymentRequest.Job($0, $1) }
+        self.send(jobs, isLast: false)
+        self.opened = (jobs, self.simulation.checker.deployments.ledger.counter)
+    }
+
+    package mutating func commit(_ jobs: [(Key, DeploymentTarget)]) {
+        self.send(jobs.map { .init($0, $1) }, continues: true)
+    }
+
+    package mutating func undo(_ key: Key) {
+        guard let cache = self.simulation.controllers.agents[1]?.cache else { return }
+        let all = key.template == nil ? [key] : Self.pool
+        self.options.kind = .undo
+        let plan = RollbackPlan(undoing: [key], among: all, as: self.options.role, cache)
+        self.send(plan.jobs.map(DeploymentRequest.Job.init))
+    }
+
+    /// Waits until all deployments have ended, and requires that the last one has this state.
+    package mutating func awaitEnd(as state: Deployment.State) {
+        let hasEnded = self.simulation.run(within: .seconds(90)) {
+            $0.checker.deployments.ledger.rows.allSatisfy(\.isSettled)
+        }
+        self.simulation.run(for: .seconds(1))
+        let row = self.simulation.checker.deployments.ledger.rows.last
+        guard self.simulation.violation == nil, !hasEnded || row?.state != state else { return }
+        self.simulation.checker.fail(
+            hasEnded ? .successIsTrue : .deploymentsEnd,
+            "expected the state \(state), but \(row?.summary ?? "there is no deployment")")
+    }
+
+    /// Sends a batch to the second host, and waits for the reply.
+    private mutating func send(
+        _ jobs: [DeploymentRequest.Job], isLast: Bool = true, continues: Bool = false
+    ) {
+        var request = DeploymentRequest(self.options, jobs, nonce: self.simulation.random.next())
+        (request.isLast, request.continues) = (isLast, continues ? self.opened.number : nil)
+        self.simulation.checker.deployments.requests[request.nonce] =
+            (continues ? self.opened.jobs : []) + jobs
+        self.simulation.deployments.lastResult = nil
+        self.simulation.submit(.deploy(request), on: 1)
+        _ = self.simulation.run(within: .seconds(30)) { $0.deployments.lastResult != nil }
+    }
+}
