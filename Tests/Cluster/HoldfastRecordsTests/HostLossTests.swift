@@ -93,4 +93,32 @@ struct HostLossTests {
         #expect(try failOver(after: 20_000) == .zero)
         #expect(try failOver(after: 300) == .zero)
     }
+
+    @Test(
+        "A run that overtakes a stop is not finished by the end of the old run",
+        arguments: [false, true])
+    func runDuringStop(isLost: Bool) throws {
+        let spec = JobSpec(command: ["once"], restart: RestartPolicy(condition: .never))
+        let exit = KeyRecordChange.ExitReport(
+            termination: .exited(code: 0), cause: .spontaneous, endedAt: Self.now, duration: .zero)
+        var record = KeyRecord()
+        for change: KeyRecordChange in [
+            .run(spec, request: Self.nonce),
+            .claim(session: Fixture.session("h1", 1), nonce: Self.nonce, at: Self.now),
+            .started(nonce: Self.nonce, processID: 7, at: Self.now),
+            .stop(request: Self.nonce), .run(spec, request: Self.nonce),
+        ] {
+            if case .write(let next) = change.apply(
+                to: record, counter: 5, isClosed: { _ in false })
+            {
+                record = next
+            }
+        }
+        #expect(record.holder?.isReady == true && !record.isServing)
+        let end: KeyRecordChange = isLost ? .reap(at: Self.now) : .free(nonce: Self.nonce, exit)
+        if case .write(let next) = end.apply(to: record, counter: 6, isClosed: { _ in true }) {
+            record = next
+        }
+        #expect(record.isClaimableWithoutDelay)
+    }
 }

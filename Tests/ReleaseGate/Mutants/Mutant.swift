@@ -657,6 +657,8 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c16ReadyIsReported
     /// A service that is being stopped satisfies its dependents.
     case c16StoppingIsNotReady
+    /// A start makes a run that is being stopped count as running again.
+    case c16StopIsFinal
     /// A shutdown stops a service at the same time as its dependents.
     case g27DependentsStopFirst
     /// An address gets a lifetime that ends after the lease.

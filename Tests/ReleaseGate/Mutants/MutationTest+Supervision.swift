@@ -66,6 +66,13 @@ extension MutationTest {
                 $0.holder(of: client) != nil
             }
         },
+        Self.supervised(.c16StopIsFinal, "a start overtakes a stop", .truthfulSupervision) {
+            $0.simulation.hangAgent($0.holder, for: .seconds(1))
+            for change in [RequestedJobChange.stop, .start] {
+                $0.simulation.request(.change($0.key, change), on: $0.others[0])
+                $0.simulation.run(for: .milliseconds(400))
+            }
+        },
         Self.supervised(.c23StoppedJobStaysStopped, "a client connects after a stop", .liveness) {
             let key = $0.simulation.key(1)
             $0.declare(1, on: 0) { $0.start = .onDemand }

@@ -4,6 +4,7 @@ import asyncio
 import concurrent.futures
 import os
 import pathlib
+import socket
 import subprocess
 import sys
 import threading
@@ -128,7 +129,30 @@ def test_run_waits_for_stopping_process(holdfast_client: holdfast.Client) -> Non
     spec = {"shell": "trap '' TERM; exec sleep 60", "ready": {"after": "200ms"}, "stop": {"grace": "2s"}}
     first = holdfast_client.run("slow", spec)
     assert not holdfast_client.stop("slow", 0)
-    assert holdfast_client.run("slow", spec).token > first.token
+    second = holdfast_client.run("slow", spec)
+    assert second.token > first.token
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        has_exited = pool.submit(holdfast_client.stop, "slow")
+        eventually(lambda: b'"stopping"' in subprocess.check_output(["holdfast", "show", "slow", "--json"]))
+        subprocess.run(["holdfast", "start", "slow", "--no-wait"], check=True)
+        assert holdfast_client.run("slow", spec).token > second.token
+        assert has_exited.result()
+
+
+def test_run_notices_deletion(holdfast_client: holdfast.Client) -> None:
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        location = pool.submit(holdfast_client.run, "silent", {"command": ["sleep", "60"], "ready": "notify"})
+        eventually(lambda: holdfast_client.whereis("silent") is not None)
+        assert holdfast_client.delete_job("silent")
+        with pytest.raises(holdfast.NotReady, match="deleted"):
+            location.result()
+
+
+def test_run_reports_port_conflict(holdfast_client: holdfast.Client) -> None:
+    with socket.create_server(("0.0.0.0", 0)) as other:
+        spec = {"shell": f"exec {sys.executable} -m http.server -b 127.0.0.1 $PORT", "port": other.getsockname()[1]}
+        with pytest.raises(holdfast.NotReady, match="cannot listen"):
+            holdfast_client.run("blocked", spec)
 
 
 def test_run_keeps_restart_delay(holdfast_client: holdfast.Client, tmp_path: pathlib.Path) -> None:

@@ -61,33 +61,19 @@ extension JobService {
                 until: { self.isReady($0) || Self.hasEnded($0) },
                 self.node.cache.keys[key]?.record, CancellableReply(handle))
         }
-        func start() {
-            self.node.request(.read(key)) { response in
-                guard case .chosen(let record) = response, !reply.isCancelled else {
-                    return reply(
-                        .failure(self.context.readFailure("cannot run '\(key)'", response)))
-                }
-                // Another `run` would end the restart delay of a job that keeps failing.
-                if let record, record.shouldRun, record.holder != nil || record.job?.spec == job {
-                    return handle(
-                        .success(
-                            self.context.documentBuilder.describe(key, record, basis: .consistent)))
-                }
-                // It would also make a process that is being stopped look ready again.
-                guard record?.holder != nil else {
-                    self.run(key, job, wait: nil, auditor: auditor, handle)
-                    return
-                }
-                guard loop.now < deadline else {
-                    return fail("its previous process is still stopping")
-                }
-                self.waiters.wait(
-                    for: key, within: Self.readinessInterval, until: { $0.phase == .stopped },
-                    record,
-                    CancellableReply { _ in start() })
+        self.node.request(.read(key)) { response in
+            guard case .chosen(let record) = response, !reply.isCancelled else {
+                return reply(.failure(self.context.readFailure("cannot run '\(key)'", response)))
+            }
+            // Another `run` would end the restart delay of a job that keeps failing.
+            if let record, record.shouldRun, record.holder != nil || record.job?.spec == job {
+                handle(
+                    .success(self.context.documentBuilder.describe(key, record, basis: .consistent))
+                )
+            } else {
+                self.run(key, job, wait: nil, auditor: auditor, handle)
             }
         }
-        start()
         return reply.cancel
     }
 

@@ -304,7 +304,9 @@ final class JobService {
         self.node.request(.change(key, .run(job))) { response in
             auditor.record("run", of: key, response)
             // Another client's run that is still starting is awaited too.
-            if case .refused(.running, _) = response {
+            if case .refused(.running, let record) = response,
+                record?.holder?.generation == record?.job?.generation
+            {
                 self.completeChange(
                     key, response, "run", wait: wait, until: { $0.phase != .starting }, completion)
                 return
@@ -354,10 +356,10 @@ final class JobService {
             ) { response, job in
                 auditor.record("delete", of: key, response)
                 let grace = job?.spec.stop.grace ?? .seconds(10)
-                self.completeChange(
+                self.awaitExit(
                     key, response, "delete",
                     wait: waits ? min(grace + .seconds(5), Self.deleteTimeout) : nil,
-                    until: { $0.host == nil }, completion)
+                    completion)
             }
         }
         let cached = self.node.cache.keys[key]?.record
@@ -377,7 +379,7 @@ final class JobService {
         _ key: Key, wait: Duration?, auditor: Auditor = .disabled,
         _ completion: @escaping ReplyHandler<KeyDocument>
     ) -> Cancellation {
-        self.change(key, .start, "start", wait: wait, until: Self.hasStarted, auditor, completion)
+        self.change(key, .start, "start", wait: wait, auditor, completion)
     }
 
     @discardableResult
@@ -385,8 +387,39 @@ final class JobService {
         _ key: Key, wait: Duration?, auditor: Auditor = .disabled,
         _ completion: @escaping ReplyHandler<KeyDocument>
     ) -> Cancellation {
-        self.change(
-            key, .stop, "stop", wait: wait, until: { _ in { $0.host == nil } }, auditor, completion)
+        let completion = CancellableReply(completion)
+        self.node.request(.change(key, .stop)) { response in
+            auditor.record("stop", of: key, response)
+            self.awaitExit(key, response, "stop", wait: wait, completion)
+        }
+        return completion.cancel
+    }
+
+    /// Waits for the run that a change has stopped.
+    ///
+    /// The reply names a host only while that run lasts, even if another client has already started the next.
+    private func awaitExit(
+        _ key: Key, _ response: NodeResponse, _ verb: String, wait: Duration?,
+        _ completion: CancellableReply<KeyDocument>
+    ) {
+        guard !completion.isCancelled else { return }
+        let token: Token =
+            switch response {
+            case .chosen(let record?), .refused(_, let record?): record.token
+            default: .max
+            }
+        let reply = CancellableReply<KeyDocument> { result in
+            guard case .success(let document) = result, document.token ?? 0 > token,
+                var record = self.node.cache.keys[key]?.record
+            else { return completion(result) }
+            (record.holder, record.lock) = (nil, nil)
+            completion(
+                .success(self.context.documentBuilder.describe(key, record, basis: .consistent)))
+        }
+        completion.onCancel = { [weak reply] in reply?.cancel() }
+        self.completeChange(
+            key, response, verb, wait: wait, until: { $0.host == nil || $0.token ?? 0 > token },
+            reply)
     }
 
     @discardableResult
@@ -396,7 +429,7 @@ final class JobService {
     ) -> Cancellation {
         func restart() -> Cancellation {
             self.change(
-                key, .restart, "restart", wait: wait, until: Self.hasStarted, auditor, completion)
+                key, .restart, "restart", wait: wait, auditor, completion)
         }
         let cached = self.node.cache.keys[key]?.record.job?.spec
         guard
@@ -422,14 +455,14 @@ final class JobService {
 
     private func change(
         _ key: Key, _ change: RequestedJobChange, _ verb: String, wait: Duration?,
-        until isDone: @escaping (NodeResponse) -> (KeyDocument) -> Bool, _ auditor: Auditor,
+        _ auditor: Auditor,
         _ completion: @escaping ReplyHandler<KeyDocument>
     ) -> Cancellation {
         let completion = CancellableReply(completion)
         self.node.request(.change(key, change)) { response in
             auditor.record(verb, of: key, response)
             self.completeChange(
-                key, response, verb, wait: wait, until: isDone(response), completion)
+                key, response, verb, wait: wait, until: Self.hasStarted(response), completion)
         }
         return completion.cancel
     }

@@ -52,6 +52,7 @@ extension KeyRecord {
             self.delay = .zero
             return
         }
+        let idleReason = self.idleReason
         switch report.cause {
         case .spontaneous where report.termination == .neverStarted:
             self.delay = max(Self.refusalDelay, job.spec.restart.delay)
@@ -71,6 +72,8 @@ extension KeyRecord {
         case .fenced, .hostShutdown:
             self.handleInterruption(job)
         }
+        // The end of an outdated run does not finish the one that was asked for.
+        if holder.generation != job.generation { self.idleReason = idleReason }
         // C11: only the queue decides whether a task runs again.
         if job.spec.task != nil { self.idleReason = .finished }
         if report.termination == .neverStarted, holder.generation == job.generation || !wasComplete
@@ -103,7 +106,9 @@ extension KeyRecord {
         if self.endTick(attempt) { return }
         guard let job = self.job else { return }
         if job.spec.schedule != nil { return self.resumeAfterUnscheduledRun(at: now) }
-        self.handleInterruption(job)
+        if holder.generation == job.generation || job.spec.task != nil {
+            self.handleInterruption(job)
+        }
         self.backOffAfterLoss(job.spec.restart, duration: duration)
     }
 

@@ -214,6 +214,7 @@ package enum KeyRecordChange: Hashable, Sendable {
             guard job.spec.plan.attachSecret == nil else { return .keep(.declared) }
             if !job.isWanted { next.schedule?.restart(at: now) }
             job.isWanted = true
+            if next.hasStoppedRun { job.generation += 1 }
             return Self.write(job, request, &next)
         case .automatic(let change, let request, let now):
             guard var job = next.job, change.affects(next) else { return .keep(.already) }
@@ -382,8 +383,9 @@ package enum KeyRecordChange: Hashable, Sendable {
         // A holding can outlive its job definition. The generation continues from the holder's, so
         // that the old run is recognized as outdated.
         let generation = next.job?.generation ?? next.holder?.generation ?? 0
+        let keepsRun = isSame && !(isWanted && next.hasStoppedRun)
         next.job = JobDefinition(
-            spec: spec, generation: generation + (isSame ? 0 : 1), isWanted: isWanted,
+            spec: spec, generation: generation + (keepsRun ? 0 : 1), isWanted: isWanted,
             isTransient: isTransient,
             visibleRunFloor: next.visibleRunFloor(for: spec, counter: counter))
         if isStopped { next.job?.stopForUser() }
@@ -460,6 +462,14 @@ package enum KeyRecordChange: Hashable, Sendable {
 }
 
 extension KeyRecord {
+    /// Whether the run was asked to stop, so that a start must ask for a new one (C16).
+    ///
+    /// A tick does not count, because a new generation would repeat it.
+    fileprivate var hasStoppedRun: Bool {
+        // mutant c16StopIsFinal: false
+        self.holder != nil && self.job?.isWanted == false && !self.isScheduled
+    }
+
     /// Whether the job should run, and no holder, restart delay or move stands in the way (C20).
     package var isClaimableWithoutDelay: Bool {
         self.holder == nil && self.delay == .zero && self.destination == nil && self.shouldRun

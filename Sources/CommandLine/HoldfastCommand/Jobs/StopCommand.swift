@@ -90,6 +90,13 @@ struct StopCommand: ParsableCommand {
         switch document.phase {
         case .stopped, .finished, .failed:
             return
+        case _ where document.desiredState == .running:
+            throw CommandFailure(
+                summary: "job '\(key)' was started again during the stop",
+                why: "another client has started it"
+                    + (later.isEmpty
+                        ? "" : "; not stopped: \(later.map(\.text).joined(separator: ", "))"),
+                next: "see 'holdfast events', and stop that client first", exitStatus: .temporary)
         case .unknown, .scheduled, .pending, .backoff, .starting, .running, .locked, .frozen,
             .stopping:
             throw CommandFailure(

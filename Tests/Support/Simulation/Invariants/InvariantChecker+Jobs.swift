@@ -11,7 +11,8 @@ extension InvariantChecker {
             let last = record.lastOutcome, last.token == before.token, last.cause == .spontaneous,
             // The end of a scheduled run does not affect a service that has replaced the schedule.
             before.schedule?.run?.token != before.token, case .exited(let code) = last.termination,
-            let job = record.job, job.spec.schedule == nil, record.idleReason == .none
+            let job = record.job, job.spec.schedule == nil, record.idleReason == .none,
+            ended.generation == job.generation
         else { return }
         switch job.spec.restart.condition {
         case .always: return

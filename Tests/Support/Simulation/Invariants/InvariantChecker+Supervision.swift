@@ -46,6 +46,15 @@ extension InvariantChecker {
                 + "executes on \(self.names[execution.host])")
     }
 
+    /// Checks that a run that was asked to stop is never presented as the job's process again (C16).
+    mutating func checkStop(_ key: String, _ record: KeyRecord, after before: KeyRecord) {
+        guard before.holder != nil, before.job?.isWanted != true, before.token == record.token,
+            !record.isScheduled, record.shouldRun,
+            record.holder?.generation == record.job?.generation
+        else { return }
+        self.fail(.truthfulSupervision, "\(key)#\(record.token) was stopped, and counts as running")
+    }
+
     mutating func checkReadiness(_ key: String, _ record: KeyRecord) {
         guard self.supervision.isEnabled else { return }
         if let problem = self.supervision.pool?.observe(key, record, at: self.now) {

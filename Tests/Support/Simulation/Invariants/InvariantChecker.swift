@@ -276,6 +276,7 @@ struct InvariantChecker: Sendable {
         }
         self.tasks.recordChosen(key, record)
         self.checkReadiness(key, record)
+        self.checkStop(key, record, after: before)
         self.checkDeployment(of: key, record)
         self.checkRestartPolicy(key, record, after: before)
         if record.schedule != before.schedule {

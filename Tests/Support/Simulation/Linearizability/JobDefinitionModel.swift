@@ -138,7 +138,9 @@ package struct JobDefinitionModel: SequentialModel {
             // The generation may continue from a holding that outlived the previous definition.
             next.generations = 1...(upper + 1)
         } else if let increment = written.job?.generation {
-            next.generations = (lower + increment)...(upper + increment)
+            // A start replaces a run that is still stopping, which the model does not track.
+            let isStart = state.job?.isWanted == false && written.job?.isWanted == true
+            next.generations = (lower + increment)...(upper + (isStart ? 1 : increment))
         }
         return next
     }
