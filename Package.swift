@@ -335,7 +335,7 @@ let package = Package(
                 "HoldfastAPI", "HoldfastCalendar", "HoldfastCore", "HoldfastEngine",
                 "HoldfastGuardCore", "HoldfastJSON", "HoldfastNode", "HoldfastPaxos",
                 "HoldfastRecords", "HoldfastSessions", "HoldfastSpec", "HoldfastStorage",
-                "MemoryStore",
+                "HoldfastSimulation", "MemoryStore",
             ]),
         tests(
             "Cluster/HoldfastControllersTests",

@@ -27,7 +27,8 @@ struct TidyTests {
             "HoldfastGuardCore",
         ],
         "HoldfastControllers": [
-            "HoldfastCalendar", "HoldfastCore", "HoldfastJSON", "HoldfastPaxos", "HoldfastSessions",
+            "HoldfastCalendar", "HoldfastCore", "HoldfastJSON", "HoldfastJSONEncoder",
+            "HoldfastPaxos", "HoldfastSessions",
             "HoldfastRecords", "HoldfastNode",
         ],
         "HoldfastSimulation": [
@@ -55,7 +56,7 @@ struct TidyTests {
         // The fast path must start as fast as an empty program.
         "HoldfastFastPath": [
             "Foundation", "FoundationEssentials", "NIOCore", "NIOPosix", "Dispatch", "Holdfast",
-            "HoldfastAPI", "HoldfastSpec", "ArgumentParser",
+            "HoldfastAPI", "HoldfastJSONEncoder", "HoldfastSpec", "ArgumentParser",
         ],
         // One runner exists for each job, so it must start fast and stay small.
         "HoldfastRun": [
@@ -126,7 +127,11 @@ struct TidyTests {
         // Fail if a module was renamed, because it would otherwise go unchecked.
         #expect(!files.isEmpty)
         for file in files {
-            for (number, name) in file.imports {
+            // The results of these parts of the C library depend only on their arguments.
+            let exempt = ["func Glibc.strerror", "func Glibc.inet_", "var Glibc.AF_INET"].flatMap(
+                file.code
+            ).map(\.number)
+            for (number, name) in file.imports where !exempt.contains(number) {
                 #expect(allowed.contains(name), "\(file.path):\(number): import \(name)")
             }
         }
@@ -305,6 +310,13 @@ struct TidyTests {
                 Issue.record("\(file.path):\(number): \(line)")
             }
         }
+    }
+
+    @Test("A copy of a node has every stored property, including those with a default value")
+    func nodeCopyIsComplete() throws {
+        let text = try SourceFile.text(of: "Sources/Cluster/HoldfastNode/Node.swift")
+        let stored = text.matches(of: /\n    (?:[a-z()]+ )*(?:var|let) (\w+)[^{\n]*(?=\n)/).map(\.1)
+        #expect(!stored.isEmpty && stored == text.matches(of: /= other\.(\w+)/).map(\.1))
     }
 
     /// Swift 6.3 can read a field of a large yielded value after it has freed the accessor's frame.

@@ -20,7 +20,9 @@ import HoldfastSessions
 /// The node consists of components that cannot access each other. Each component writes to the
 /// outbox, and returns the outputs that concern other components. The `route` methods deliver those
 /// outputs.
-package struct Node: Sendable {
+///
+/// The node is several kilobytes large, so it is noncopyable. Tests branch it with `init(copying:)`.
+package struct Node: ~Copyable, Sendable {
     /// Identifies a timer of the node.
     ///
     /// At most one timer is set for each name.
@@ -97,8 +99,10 @@ package struct Node: Sendable {
         case promiseRequest
     }
 
-    // The compiler copies the whole node in many calls. Large state that is usually absent therefore
-    // belongs on the heap (see `Indirect`).
+    /// Makes the compiler pass the node by address, as it does any value that contains an existential.
+    ///
+    /// Otherwise Swift 6.3 needs many minutes to check that the node is not copied.
+    private var addressOnly: (any Sendable)?
     var settings: NodeSettings
     /// The pending effects, outgoing messages and timers.
     var outbox: Outbox
@@ -238,6 +242,72 @@ package struct Node: Sendable {
             // mutant m8LongestAtStart: settings.lease.leaseDuration
             quarantine: self.membership.configuration?.longestLeaseDuration ?? .zero)
         self.ttlTracker = TTLTracker(startedAt: now.clocks)
+    }
+
+    /// Creates an independent node with the same state.
+    package init(copying other: borrowing Node) {
+        self.addressOnly = other.addressOnly
+        self.settings = other.settings
+        self.outbox = other.outbox
+        self.peerQueues = other.peerQueues
+        self.membership = other.membership
+        self.rollbackDetector = other.rollbackDetector
+        self.cloneState = other.cloneState
+        self.storedVMGeneration = other.storedVMGeneration
+        self.acceptor = other.acceptor
+        self.sessionVoter = other.sessionVoter
+        self.ttlTracker = other.ttlTracker
+        self.externalStore = other.externalStore
+        self.closePreVotes = other.closePreVotes
+        self.expiryPreVotes = other.expiryPreVotes
+        self.proposals = other.proposals
+        self.reads = other.reads
+        self.keyScans = other.keyScans
+        self.learner = other.learner
+        self.antiEntropy = other.antiEntropy
+        self.subscription = other.subscription
+        self.observerFeed = other.observerFeed
+        self.scans = other.scans
+        self.session = other.session
+        self.quorumHistory = other.quorumHistory
+        self.quorumContact = other.quorumContact
+        self.runs = other.runs
+        self.assignedTasks = other.assignedTasks
+        self.taskEnds = other.taskEnds
+        self.deferredWrites = other.deferredWrites
+        self.locks = other.locks
+        self.clock = other.clock
+        self.calendars = other.calendars
+        self.boundProcesses = other.boundProcesses
+        self.peerLiveness = other.peerLiveness
+        self.failureDetector = other.failureDetector
+        self.admissions = other.admissions
+        self.voterChange = other.voterChange
+        self.reconfiguration = other.reconfiguration
+        self.tombstoneGC = other.tombstoneGC
+        self.cacheAudit = other.cacheAudit
+        self.recovery = other.recovery
+        self.replica = other.replica
+        self.replicaFeed = other.replicaFeed
+        self.announcedReplica = other.announcedReplica
+        self.completenessMark = other.completenessMark
+        self.drainedHosts = other.drainedHosts
+        self.claimShares = other.claimShares
+        self.drainOrder = other.drainOrder
+        self.dependencyReads = other.dependencyReads
+        self.rebalance = other.rebalance
+        self.backups = other.backups
+        self.snapshots = other.snapshots
+        self.recentWrites = other.recentWrites
+        self.placementVersion = other.placementVersion
+        self.activeKeys = other.activeKeys
+        self.fullScanNanoseconds = other.fullScanNanoseconds
+        self.visitCount = other.visitCount
+    }
+
+    /// The state of the local session and its work, as lines for the end of a simulator's trace.
+    package var localStateLines: [String] {
+        ["session: \(self.session)", "runs: \(self.runs)", "locks: \(self.locks)"]
     }
 
     /// Processes one event as a turn of its own, and returns the effects of `step` and `endTurn`.

@@ -136,7 +136,8 @@ struct EntryTests {
         cluster.inject(
             .promise(attempt: try attempt(), accepted: minorityValue), from: self.b, to: self.a)
         cluster.run(for: .milliseconds(20))
-        let change = cluster.hosts[self.a]?.node?.proposals.states[entry.register]?.queue.first
+        let change = cluster.hosts[self.a]?.node?.value.proposals.states[entry.register]?.queue
+            .first
         #expect(try #require(change).firstProposed != nil)
         #expect(change?.marker?.version == 0)
     }
@@ -144,7 +145,7 @@ struct EntryTests {
     @Test("C5: A value bound to a host exists exactly until the close of its session is chosen")
     func hostBindingEndsWithSession() throws {
         var cluster = try TestCluster.serving()
-        let session = try #require(cluster.hosts[self.b]?.node?.openSession)
+        let session = try unwrap(cluster.hosts[self.b]?.node?.value.openSession)
         _ = cluster.perform(
             self.putRequest("v", .absent, EntryLifetimeBindings(host: session)), at: self.a)
         cluster.run(for: .seconds(10))
@@ -154,7 +155,8 @@ struct EntryTests {
         #expect(self.get(&cluster, at: self.a) == "v")
         let isGone = cluster.run(
             until: {
-                $0.hosts[self.a]?.node?.cache.entries[self.entry]?.record.deletionCause == .host
+                $0.hosts[self.a]?.node?.value.cache.entries[self.entry]?.record.deletionCause
+                    == .host
             },
             within: .seconds(6))
         #expect(isGone)
@@ -164,7 +166,7 @@ struct EntryTests {
     @Test("C5: Only a bound process's own host watches it, and resumes after an agent restart")
     func processBindingSurvivesAgentRestart() throws {
         var cluster = try TestCluster.serving()
-        let session = try #require(cluster.hosts[self.b]?.node?.openSession)
+        let session = try unwrap(cluster.hosts[self.b]?.node?.value.openSession)
         let identity = ProcessIdentity(
             bootID: Identifier128(high: 0, low: 1), processID: 77, startTicks: 5)
         let bindings = EntryLifetimeBindings(
@@ -181,7 +183,8 @@ struct EntryTests {
         cluster.run(for: .milliseconds(200))
         #expect(self.get(&cluster, at: self.a) == nil)
         #expect(
-            cluster.hosts[self.a]?.node?.cache.entries[self.entry]?.record.deletionCause == .process
+            cluster.hosts[self.a]?.node?.value.cache.entries[self.entry]?.record.deletionCause
+                == .process
         )
     }
 
@@ -201,7 +204,7 @@ struct EntryTests {
         cluster.run(for: .seconds(1))
         #expect(self.get(&cluster, at: self.b) == nil)
         let late = cluster.perform(self.putRequest("w", .absent, bindings), at: self.b)
-        let record = cluster.hosts[self.b]?.node?.cache.entries[self.entry]?.record
+        let record = cluster.hosts[self.b]?.node?.value.cache.entries[self.entry]?.record
         #expect(late == .entry(record, .bindingEnded))
     }
 
@@ -238,7 +241,7 @@ struct EntryTests {
         }
         #expect(
             cluster.lockUpdates.count { if case .held = $0.update { true } else { false } } > 40)
-        let record = cluster.hosts[host]?.node?.cache.entries[self.entry]?.record
+        let record = cluster.hosts[host]?.node?.value.cache.entries[self.entry]?.record
         #expect(record?.deletionCause == .key)
     }
 
@@ -251,7 +254,7 @@ struct EntryTests {
         _ = cluster.perform(self.putRequest("v", .absent, bindings), at: self.a)
         cluster.latency = { _, _ in .milliseconds(100) }
         func deletionCause() -> EntryDeletionCause? {
-            cluster.hosts[self.a]?.node?.cache.entries[self.entry]?.record.deletionCause
+            cluster.hosts[self.a]?.node?.value.cache.entries[self.entry]?.record.deletionCause
         }
         var held = KeyRecord()
         held.token = 1
@@ -307,7 +310,8 @@ struct EntryTests {
         cluster.latency = { _, _ in .milliseconds(320) }
         cluster.run(for: .seconds(20))
         #expect(
-            cluster.hosts[self.a]?.node?.cache.entries[self.entry]?.record.deletionCause == .until)
+            cluster.hosts[self.a]?.node?.value.cache.entries[self.entry]?.record.deletionCause
+                == .until)
     }
 
     // MARK: Batching in one ballot
@@ -392,10 +396,10 @@ struct EntryTests {
         let accepted = Accepted(
             ballot: Ballot(counter: 40, incarnation: 1),
             value: self.record("v", version: 4, by: [0, 7]).bytes)
-        _ = node.learner.learn(self.entry.register, accepted, at: cluster.currentTime.clocks)
+        _ = node.value.learner.learn(self.entry.register, accepted, at: cluster.currentTime.clocks)
         #expect(Self.nonce(0) == EntryRecordChange.internalNonce)
         #expect(
-            node.localView.lastRequestMarker(of: self.entry.register)
+            node.value.localView.lastRequestMarker(of: self.entry.register)
                 == LastRequestMarker(lastRequest: Self.nonce(7), version: 4))
     }
 

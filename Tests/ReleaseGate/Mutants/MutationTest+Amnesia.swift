@@ -101,9 +101,9 @@ extension MutationTest {
             ) {
                 let read = PeerMessage.read(attempt: 1, .key(Self.key))
                 var (unverified, voting) = (Self.node(), Self.votingNode())
-                _ = unverified.receive(.started, at: Self.now(0))
-                func reports(_ node: inout Node) -> Bool {
-                    Self.containsMessage(node.receive(Self.incoming(read), at: Self.now(1))) {
+                _ = unverified.value.receive(.started, at: Self.now(0))
+                func reports(_ node: inout NodeBox) -> Bool {
+                    Self.containsMessage(node.value.receive(Self.incoming(read), at: Self.now(1))) {
                         message in
                         if case .readResponse = message { true } else { false }
                     }
@@ -117,11 +117,11 @@ extension MutationTest {
                 func promises(watermark: UInt64) -> Bool {
                     var node = Self.votingNode()
                     let write = Self.newestWrite(
-                        node.receive(Self.incoming(Self.prepareRequest), at: Self.now(1)))
-                    _ = node.receive(
+                        node.value.receive(Self.incoming(Self.prepareRequest), at: Self.now(1)))
+                    _ = node.value.receive(
                         Self.incoming(.probeResponse(sequence: 0), watermark: watermark),
                         at: Self.now(2))
-                    let effects = node.receive(.persisted(through: write), at: Self.now(3))
+                    let effects = node.value.receive(.persisted(through: write), at: Self.now(3))
                     return Self.containsMessage(effects) { message in
                         if case .promise = message { true } else { false }
                     }
@@ -135,7 +135,8 @@ extension MutationTest {
                 func reportsWatermark(watermark: UInt64) -> Bool {
                     var node = Self.votingNode()
                     let request = Self.incoming(.watermarkRequest(attempt: 5), watermark: watermark)
-                    return Self.containsMessage(node.receive(request, at: Self.now(1))) { message in
+                    return Self.containsMessage(node.value.receive(request, at: Self.now(1))) {
+                        message in
                         message == .watermarkResponse(attempt: 5)
                     }
                 }
@@ -146,7 +147,7 @@ extension MutationTest {
                 .amnesiacIsSilent
             ) {
                 var node = Self.votingNode()
-                let effects = node.receive(
+                let effects = node.value.receive(
                     Self.incoming(.probeResponse(sequence: 0), watermark: 1000), at: Self.now(1))
                 var durable = Self.durable(directory: 0)
                 for case .write(let writes, let number) in effects {
@@ -154,7 +155,7 @@ extension MutationTest {
                 }
                 var next = Self.votingNode(durable)
                 return !Self.containsWrite(
-                    next.receive(Self.incoming(Self.prepareRequest), at: Self.now(2)))
+                    next.value.receive(Self.incoming(Self.prepareRequest), at: Self.now(2)))
             },
             Self.unit(
                 .d4NonVotingWritesExcluded, "commits without votes do not mask a rollback",
@@ -166,20 +167,21 @@ extension MutationTest {
                     let machine = VMGeneration(
                         bootID: Identifier128(high: 0, low: 1), generation: 1)
                     var first = Self.node(durable, machine: machine)
-                    for case .write(let writes, let number) in first.receive(
+                    for case .write(let writes, let number) in first.value.receive(
                         .started, at: Self.now(0))
                     {
                         durable.apply(writes, commitNumber: number)
                     }
                     var next = Self.node(durable, machine: machine)
-                    let attempt = Self.watermarkAttempt(in: next.receive(.started, at: Self.now(0)))
+                    let attempt = Self.watermarkAttempt(
+                        in: next.value.receive(.started, at: Self.now(0)))
                     for index in 1...2 {
                         let response = Self.incoming(
                             .watermarkResponse(attempt: attempt), watermark: watermark, from: index)
-                        _ = next.receive(response, at: Self.now(0))
+                        _ = next.value.receive(response, at: Self.now(0))
                     }
                     return Self.containsWrite(
-                        next.receive(Self.incoming(Self.prepareRequest), at: Self.now(1)))
+                        next.value.receive(Self.incoming(Self.prepareRequest), at: Self.now(1)))
                 }
                 return votes(watermark: 9) && !votes(watermark: 10)
             },

@@ -26,7 +26,7 @@ extension MutationTest {
     }
 
     /// Returns a node for `h0` that has not started.
-    static func node() -> Node { Self.node(Self.durable(directory: 0)) }
+    static func node() -> NodeBox { Self.node(Self.durable(directory: 0)) }
 
     static func durable(directory: Int) -> DurableAcceptorState {
         DurableAcceptorState(
@@ -35,14 +35,15 @@ extension MutationTest {
 
     static func node(
         _ durable: DurableAcceptorState, machine: VMGeneration? = nil
-    ) -> Node {
+    ) -> NodeBox {
         var settings = NodeSettings(
             host: Self.hostNames[0], incarnation: 3, labels: [], address: "h0:1", lease: .defaults()
         )
         settings.vmGeneration = machine
-        return Node(
-            settings: settings, durable: durable, randomness: SeededRandom(seed: 1),
-            now: Self.now(0))
+        return NodeBox(
+            Node(
+                settings: settings, durable: durable, randomness: SeededRandom(seed: 1),
+                now: Self.now(0)))
     }
 
     /// Returns a node for `h0` that has received its peers' watermarks and may vote (D4).
@@ -51,12 +52,13 @@ extension MutationTest {
     /// responds.
     static func votingNode(
         _ durable: DurableAcceptorState = Self.durable(directory: 0)
-    ) -> Node {
+    ) -> NodeBox {
         var node = Self.node(durable)
-        let attempt = Self.watermarkAttempt(in: node.receive(.started, at: Self.now(0)))
+        let attempt = Self.watermarkAttempt(in: node.value.receive(.started, at: Self.now(0)))
         for index in 1...2 {
             let response = Self.envelope(.watermarkResponse(attempt: attempt), from: index)
-            _ = node.receive(.received(response, from: Self.hostNames[index]), at: Self.now(0))
+            _ = node.value.receive(
+                .received(response, from: Self.hostNames[index]), at: Self.now(0))
         }
         return node
     }
@@ -72,13 +74,14 @@ extension MutationTest {
     }
 
     /// Returns a node whose guard reports that it serves epoch 1, and the node's effects.
-    private static func nodeWithSession(owner: Int = 0) -> (Node, [NodeEffect]) {
+    private static func nodeWithSession(owner: Int = 0) -> (NodeBox, [NodeEffect]) {
         var node = Self.node()
-        _ = node.receive(.started, at: Self.now(0))
+        _ = node.value.receive(.started, at: Self.now(0))
         let session = GuardSession(
             epoch: 1, nonce: Self.nonce(1), owner: Self.acceptor(owner),
             fencingBudget: .milliseconds(4200), wakeUpDelay: .milliseconds(300))
-        let effects = node.receive(.guardReported(.hello(Self.hello(session))), at: Self.now(1))
+        let effects = node.value.receive(
+            .guardReported(.hello(Self.hello(session))), at: Self.now(1))
         return (node, effects)
     }
 
@@ -95,7 +98,7 @@ extension MutationTest {
         for index in 1...2 {
             let response = PeerMessage.heartbeatAcknowledged(
                 agentNumber: agent, sequence: sequence ?? 0)
-            effects += node.receive(
+            effects += node.value.receive(
                 .received(Self.envelope(response, from: index), from: Self.hostNames[index]),
                 at: Self.now(2))
         }
@@ -162,9 +165,11 @@ extension MutationTest {
     /// message in a member's envelope.
     private static func ignoresNonMember(_ foreign: Envelope) -> Bool {
         var node = Self.votingNode()
-        let ignored = node.receive(.received(foreign, from: Self.hostNames[1]), at: Self.now(1))
+        let ignored = node.value.receive(
+            .received(foreign, from: Self.hostNames[1]), at: Self.now(1))
         let member = Self.envelope(Self.prepareRequest)
-        let handled = node.receive(.received(member, from: Self.hostNames[1]), at: Self.now(1))
+        let handled = node.value.receive(
+            .received(member, from: Self.hostNames[1]), at: Self.now(1))
         return !Self.containsWrite(ignored) && Self.containsWrite(handled)
     }
 
@@ -187,19 +192,20 @@ extension MutationTest {
                 .amnesiacIsSilent
             ) {
                 var node = Self.node()
-                let attempt = Self.watermarkAttempt(in: node.receive(.started, at: Self.now(0)))
+                let attempt = Self.watermarkAttempt(
+                    in: node.value.receive(.started, at: Self.now(0)))
                 let record = HostRecord(
                     acceptor: Self.acceptor(7), status: .member, address: "",
                     since: WallTime(milliseconds: 0), lastRequest: Self.nonce(1))
-                _ = node.receive(
+                _ = node.value.receive(
                     Self.chosen(5, record.bytes, .host(Self.hostNames[2])), at: Self.now(0))
                 for (host, directory) in [(1, 1), (2, 7)] {
                     let response = Self.envelope(
                         .watermarkResponse(attempt: attempt), from: directory)
-                    _ = node.receive(
+                    _ = node.value.receive(
                         .received(response, from: Self.hostNames[host]), at: Self.now(0))
                 }
-                return node.status(at: Self.now(0)).votingState != .voting
+                return node.value.status(at: Self.now(0)).votingState != .voting
             },
         ]
     }
@@ -217,7 +223,7 @@ extension MutationTest {
                 .noExecutionAfterClose
             ) {
                 var node = Self.node()
-                _ = node.receive(.started, at: Self.now(0))
+                _ = node.value.receive(.started, at: Self.now(0))
                 let register = RegisterID.session(of: Self.hostNames[2])
                 let open = SessionRecord(
                     epoch: 1, nonce: Self.nonce(1), phase: .open(Self.sessionDetails))
@@ -225,19 +231,19 @@ extension MutationTest {
                     epoch: 1, nonce: Self.nonce(1), phase: .closed(.expired))
                 for (counter, record) in [(8, closed), (5, open)] as [(UInt64, SessionRecord)] {
                     let event = Self.chosen(counter, record.bytes, register)
-                    _ = node.receive(event, at: Self.now(1))
+                    _ = node.value.receive(event, at: Self.now(1))
                 }
-                return node.isClosed(SessionID(host: Self.hostNames[2], epoch: 1))
+                return node.value.isClosed(SessionID(host: Self.hostNames[2], epoch: 1))
             },
             Self.unit(
                 .p13TwoValuesStop, "two values at one ballot stop the node", .oneBallotOneValue
             ) {
                 var node = Self.node()
-                var effects = node.receive(.started, at: Self.now(0))
+                var effects = node.value.receive(.started, at: Self.now(0))
                 for token in [Token(1), 2] {
                     let event = Self.chosen(
                         5, Self.record(token, holder: nil), .key(Self.key))
-                    effects += node.receive(event, at: Self.now(1))
+                    effects += node.value.receive(event, at: Self.now(1))
                 }
                 return Self.containsHalt(effects)
             },
@@ -247,9 +253,9 @@ extension MutationTest {
             ) {
                 var (node, _) = Self.nodeWithSession()
                 // The node never releases a session before the guard has listed its lock holders.
-                _ = node.receive(.guardReported(.attachment(.endOfList)), at: Self.now(1))
-                _ = node.receive(.guardLost(isDead: false), at: Self.now(2))
-                return !node.isReleasing
+                _ = node.value.receive(.guardReported(.attachment(.endOfList)), at: Self.now(1))
+                _ = node.value.receive(.guardLost(isDead: false), at: Self.now(2))
+                return !node.value.isReleasing
             },
             Self.unit(
                 .s10ProofIsForOneGuard,
@@ -263,9 +269,9 @@ extension MutationTest {
                     .guardReported(.attachment(.endOfList)),
                     .guardLost(isDead: true),
                 ]
-                for event in events { _ = node.receive(event, at: Self.now(1)) }
-                _ = node.receive(.deadGuardProcessesExited, at: Self.now(2))
-                return !node.isReleasing
+                for event in events { _ = node.value.receive(event, at: Self.now(1)) }
+                _ = node.value.receive(.deadGuardProcessesExited, at: Self.now(2))
+                return !node.value.isReleasing
             },
             Self.unit(
                 .s11AgentNumberMatches, "an acknowledgment for another agent renews no lease",
@@ -284,8 +290,8 @@ extension MutationTest {
                 let event = Self.chosen(
                     5, Self.record(5, holder: Self.nonce(7)), .key(Self.key))
                 let name = RunID(key: "k", token: 5)
-                let before = node.receive(event, at: Self.now(2))
-                let after = node.receive(.guardReported(.revoked(name)), at: Self.now(3))
+                let before = node.value.receive(event, at: Self.now(2))
+                let after = node.value.receive(.guardReported(.revoked(name)), at: Self.now(3))
                 return before.contains(.sendToGuard(.revoke(name))) && !Self.isProposing(before)
                     && Self.isProposing(after)
             },
@@ -300,10 +306,11 @@ extension MutationTest {
         var node = Self.votingNode()
         var effects: [NodeEffect] = []
         func handle(_ event: NodeEvent, _ milliseconds: Int64) {
-            effects = node.receive(event, at: Self.now(milliseconds))
+            effects = node.value.receive(event, at: Self.now(milliseconds))
             // Every write is durable immediately.
             for case .write(_, let number) in effects {
-                effects += node.receive(.persisted(through: number), at: Self.now(milliseconds))
+                effects += node.value.receive(
+                    .persisted(through: number), at: Self.now(milliseconds))
             }
         }
         func deliver(_ message: PeerMessage, from index: Int, _ milliseconds: Int64) {

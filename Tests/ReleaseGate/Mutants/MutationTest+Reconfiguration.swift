@@ -286,7 +286,7 @@ extension MutationTest {
         var host = Self.hostWithTransferredClose(among: [0])
         host.advance(milliseconds: 1000)
         return host.hasActivated
-            && !host.node.isClosed(SessionID(host: Self.hostNames[2], epoch: 1))
+            && !host.node.value.isClosed(SessionID(host: Self.hostNames[2], epoch: 1))
     }
 
     private static func rejectsHeartbeatAfterClose(among voters: [Int]) -> Bool {
@@ -474,7 +474,7 @@ extension MutationTest {
                 let mayBeWiped = (1...2).map { voter in
                     host.receive(
                         .activated(version: host.configuration.version, base: 1), from: voter)
-                    return host.node.health(at: host.now).isMajorityActive
+                    return host.node.value.health(at: host.now).isMajorityActive
                 }
                 return mayBeWiped == [false, true]
             },

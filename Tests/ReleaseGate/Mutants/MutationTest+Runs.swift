@@ -61,7 +61,7 @@ private struct SoleVoter {
     }
 
     func record(_ name: String) -> KeyRecord? {
-        (try? Key(name)).flatMap { self.node.cache.keys[$0]?.record }
+        (try? Key(name)).flatMap { self.node.value.cache.keys[$0]?.record }
     }
 
     mutating func run(milliseconds: Int64) {
@@ -76,7 +76,7 @@ private struct SoleVoter {
     }
 
     private mutating func receive(_ event: NodeEvent) {
-        for effect in self.node.receive(event, at: MutationTest.now(self.milliseconds)) {
+        for effect in self.node.value.receive(event, at: MutationTest.now(self.milliseconds)) {
             switch effect {
             case .write(_, let number): self.receive(.persisted(through: number))
             case .launch(let name, _, _): self.launches.append(name)

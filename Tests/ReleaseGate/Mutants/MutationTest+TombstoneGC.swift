@@ -40,7 +40,7 @@ extension MutationTest {
                 let new = SingleNodeHarness.row(old.register, 2000, old.accepted.value)
                 let isKnown = [old, new].map { row in
                     host.receive(.chosen(row.register, row.accepted), from: 2)
-                    return host.node.cache.entries[SingleNodeHarness.entry] != nil
+                    return host.node.value.cache.entries[SingleNodeHarness.entry] != nil
                 }
                 return isKnown == [false, true]
             },

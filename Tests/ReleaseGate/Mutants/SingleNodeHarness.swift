@@ -2,12 +2,13 @@ import HoldfastCore
 import HoldfastNode
 import HoldfastPaxos
 import HoldfastRecords
+import HoldfastSimulation
 
 /// A test harness that drives the `Node` of host `h0` with an in-memory disk and a manual clock.
 ///
 /// The test plays the role of all other hosts, which it identifies by number.
 struct SingleNodeHarness {
-    private(set) var node: Node
+    private(set) var node: NodeBox
     private(set) var disk: DurableAcceptorState
     /// The configuration under which the other hosts send their messages.
     var configuration: ClusterConfiguration
@@ -81,7 +82,7 @@ struct SingleNodeHarness {
     }
 
     mutating func handle(_ event: NodeEvent) {
-        let effects = self.node.receive(event, at: self.now)
+        let effects = self.node.value.receive(event, at: self.now)
         self.effects += effects
         guard !self.isDiskStalled else { return }
         var newest: UInt64?

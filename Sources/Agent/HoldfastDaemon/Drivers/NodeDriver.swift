@@ -89,7 +89,7 @@ package final class NodeDriver {
     private var malformedFrameCount: UInt64 = 0
 
     package init(
-        node: Node, committer: GroupCommitter, network: PeerNetwork?,
+        node: consuming Node, committer: GroupCommitter, network: PeerNetwork?,
         launchSpecBuilder: LaunchSpecBuilder, vmClock: VMPauseAndCloneDetector? = nil,
         logs: LogCollector,
         notifications: Mailbox<NodeNotification>, lease: LeaseSettings, logger: Logger,
@@ -159,9 +159,7 @@ package final class NodeDriver {
         self.isEndOfTurnScheduled = false
         guard !self.isStopped else { return }
         let now = Self.now()
-        // Without `inout`, reading a computed property would copy the whole node.
-        func version(of node: inout Node) -> UInt64? { node.configurationVersion }
-        if self.standingVersion != version(of: &self.node) { self.updatePeers() }
+        if self.standingVersion != self.node.configurationVersion { self.updatePeers() }
         self.perform(self.node.endTurn(at: now), now)
         if let writes = self.pendingWrites.take() {
             self.committer.submit(writes, ticket: self.newestTicket)

@@ -134,16 +134,16 @@ struct ExternalStore: Sendable {
     /// The engine of this host's cluster.
     private var engine = Engine.builtin
 
-    @Indirect var ownership: Ownership?
+    var ownership: Ownership?
     var creation: Creation?
     /// The read or commit of the head that is in flight.
     ///
     /// There is at most one (V3).
-    @Indirect var headCall: PendingCall?
-    @Indirect var listCall: PendingCall?
+    var headCall: PendingCall?
+    var listCall: PendingCall?
     var listing = Listing()
     /// The latest takeover that this process has given up, and the reason if it lies in the rows.
-    @Indirect var failedTakeover: (problem: StoreHealth.Problem?, at: ClockReading)?
+    var failedTakeover: (problem: StoreHealth.Problem?, at: ClockReading)?
     var queue = StoreCommitQueue()
     var renewals = LeaseRenewalQueue()
     var promiser = Promiser()
@@ -171,7 +171,7 @@ struct ExternalStore: Sendable {
     var isAfterOutage = false
     /// When this host last tried to take over from an isolated voter (V9).
     var lastRescue: ClockReading?
-    @Indirect var inquiry: Inquiry?
+    var inquiry: Inquiry?
     /// Whether this host, which cannot take over, must mark the head for its current recovery (V12).
     var isSalvagingIntactStore = false
     /// The number of the latest commit that this process has read or made.

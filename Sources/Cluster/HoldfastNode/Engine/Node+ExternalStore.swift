@@ -298,7 +298,7 @@ extension Node {
     /// The non-voters that the voter asks for their clocks, so that its own is not the only one (C7).
     var clockSources: [HostName] {
         guard self.externalStore.ownership != nil else { return [] }
-        return Array(self.hosts.lazy.filter { !self.isSilent($0) }.prefix(7))
+        return Array(self.hosts.filter { !self.isSilent($0) }.prefix(7))
     }
 
     func storeHealth(at now: ClockReading) -> StoreHealth? {

@@ -19,7 +19,7 @@ struct DrainQueue: Sendable {
     private var dependents: [Key: SortedKeySet<Key>] = [:]
     private var largestCount = 0
     /// The failed move that has ended a drain, after which the pending services stay.
-    @Indirect var failure: Failure?
+    var failure: Failure?
 
     var isEmpty: Bool { self.dependencies.isEmpty }
 

@@ -11,7 +11,7 @@ extension Node {
         guard record.job?.spec.dependencies.isEmpty == false else { return [] }
         return record.unmetDependencies(
             forTick: tick, record: { self.learner.keys[$0]?.record },
-            calendar: { self.calendar(of: $0) }, isClosed: self.isOver)
+            calendar: { self.calendar(of: $0) }, isClosed: { self.isOver($0) })
     }
 
     /// Returns the dependencies that keep a job from starting, and starts those that are on demand.

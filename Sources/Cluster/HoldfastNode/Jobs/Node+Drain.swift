@@ -287,7 +287,8 @@ extension Node {
                 && self.membership.record(of: $0)?.isMember != false
         }.compactMap { self.learner.sessions[$0]?.record.candidate($0) }
         return isRestart
-            || PlacementOrder.needsDrainedHosts(placement, undrained: undrained, isUp: self.mayBeUp)
+            || PlacementOrder.needsDrainedHosts(
+                placement, undrained: undrained, isUp: { self.mayBeUp($0) })
             ? self.liveHosts : accepting
     }
 

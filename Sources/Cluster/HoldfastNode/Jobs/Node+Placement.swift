@@ -37,7 +37,7 @@ extension Node {
         let (tiers, omitted) = record.placementTiers(candidates, for: key, last: last, limit: limit)
         var order = ClaimOrder(hosts: tiers.flatMap(\.self))
         guard !groups.isEmpty,
-            var pool = tiers.lazy.map({ $0.filter { !self.isUnresponsive($0) } }).first(where: {
+            var pool = tiers.map({ $0.filter { !self.isUnresponsive($0) } }).first(where: {
                 !$0.isEmpty
             }), pool.count > 1
         else { return order }
@@ -100,7 +100,7 @@ extension Node {
             budget -= 1
             let record = cached.record
             let session = record.holder?.session ?? record.restartSession
-            if record.shouldRun, session.map(self.isOver) ?? (record.delay == .zero),
+            if record.shouldRun, session.map({ self.isOver($0) }) ?? (record.delay == .zero),
                 zone(for: other) == target
             {
                 room -= 1

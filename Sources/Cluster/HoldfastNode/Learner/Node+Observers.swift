@@ -122,11 +122,9 @@ extension Node {
     mutating func evictUnneeded(_ keys: [Key], _ entries: [EntryID]) {
         self.checkCacheCoverage()
         guard !self.cachesAllRecords else { return }
-        // Loops instead of `filter`, whose closures would each copy the whole node.
-        var unneeded: [RegisterID] = []
-        for key in keys where self.isEvictable(key) { unneeded.append(.key(key)) }
-        for entry in entries where self.isEvictable(entry) { unneeded.append(entry.register) }
-        self.evict(unneeded)
+        self.evict(
+            keys.filter { self.isEvictable($0) }.map(RegisterID.key)
+                + entries.filter { self.isEvictable($0) }.map(\.register))
     }
 
     /// Evicts keys and entries from the cache unconditionally, and cancels their timers and pending

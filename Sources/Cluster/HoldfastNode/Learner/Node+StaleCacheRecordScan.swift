@@ -90,7 +90,7 @@ extension Node {
     mutating func recordInterruptionIfAny() {
         guard
             self.quorumContact.isLost(at: self.now.clocks)
-                || self.otherVoters.contains(where: self.isDown)
+                || self.otherVoters.contains(where: { self.isDown($0) })
         else { return }
         self.cacheAudit.recordInterruption(at: self.now.clocks)
     }

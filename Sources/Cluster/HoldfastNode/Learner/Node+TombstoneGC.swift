@@ -66,7 +66,7 @@ extension Node {
     mutating func evictCollectedTombstones() {
         let page = self.learner.tombstones.keys(
             after: self.tombstoneGC.tombstoneCursor, limit: self.rowsPerStep)
-        self.evictTombstones(page.filter(self.isCachedRecordCollected))
+        self.evictTombstones(page.filter({ self.isCachedRecordCollected($0) }))
         self.tombstoneGC.tombstoneCursor = page.last
         guard page.count == self.rowsPerStep else {
             return self.outbox.timers.cancel(.evictTombstones)

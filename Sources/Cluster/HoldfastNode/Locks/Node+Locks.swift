@@ -104,7 +104,6 @@ extension Node {
     ///
     /// The host of the next waiter tries first.
     private mutating func scheduleLockAdvance(_ key: Key, _ lock: LockState?) {
-        // A closure that captured `self` would copy the whole node.
         let (view, now) = (self.localView, self.now.clocks)
         // mutant c4StalledLockAdvances: false
         guard let lock, lock.needsAdvance({ view.isOver($0, at: now) }) else {

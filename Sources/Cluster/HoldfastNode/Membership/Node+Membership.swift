@@ -304,7 +304,7 @@ extension Node {
         guard configuration.voter(host) != nil else { return nil }
         guard self.knowsPeerLiveness else { return .hasJustStarted }
         let up = others.filter { self.isUp($0) }
-        if !up.isEmpty, !up.contains(where: self.canVote) {
+        if !up.isEmpty, !up.contains(where: { self.canVote($0) }) {
             return .noStandby(host, configuration.engine)
         }
         // Any host that is up can take over the voter slot.

@@ -171,7 +171,7 @@ extension Node {
     func hasStoppedResponding(_ host: HostName) -> Bool {
         // A host that replaces a voter under the same name does not respond for that voter.
         guard host != self.settings.host,
-            self.configuration?.voter(host).map(self.isMember) == true,
+            self.configuration?.voter(host).map({ self.isMember($0) }) == true,
             let response = self.lastResponse(of: host)
         else {
             return false

@@ -16,7 +16,7 @@ extension Node {
         case .created(let attempt, let number):
             self.backups.handleSnapshotTaken(
                 number, for: attempt, by: host, version: self.configuration?.version ?? 0,
-                unresponsive: self.otherVoters.filter(self.isUnresponsive), &self.outbox)
+                unresponsive: self.otherVoters.filter({ self.isUnresponsive($0) }), &self.outbox)
         case .read(let attempt, let number, let last):
             guard let acceptor = self.snapshots.read(number, for: host, &self.outbox) else {
                 return

@@ -160,7 +160,7 @@ extension Node {
         guard !lost.contains(host) else { return .hostIsAlive(host) }
         guard self.knowsPeerLiveness else { return .hasJustStarted }
         // mutant r1LostAreSilent: false
-        if let alive = lost.first(where: self.isReachable) { return .hostIsAlive(alive) }
+        if let alive = lost.first(where: { self.isReachable($0) }) { return .hostIsAlive(alive) }
         let required = self.requiredSurvivors(without: lost, configuration)
         let foreign = self.foreignVersions(at: self.now.clocks)
         if let alive = (lost + required).first(where: { foreign[$0] != nil }) {

@@ -67,8 +67,7 @@ extension Node {
             expectedCount: 1,
             knowsRecords: false)
         if !self.clock.isEstablished {
-            // A closure would capture a copy of the whole node.
-            for host in self.otherVoters where !self.isDown(host) { census.expectedCount += 1 }
+            census.expectedCount += self.otherVoters.count { !self.isDown($0) }
             // A sole voter compares its clock with those of the non-voters.
             if self.voterCount == 1 {
                 census.expectedCount = min(self.hosts.count, self.isVoter ? 3 : 2)

@@ -96,11 +96,8 @@ extension Node {
         health.longestRoundTrip = self.longestRoundTrip
         health.knowsPeerLiveness = self.knowsPeerLiveness
         health.knowsClusterTime = self.clock.isEstablished
-        // Loops instead of `filter`, whose closures would each copy the whole node several times.
-        for host in self.otherVoters where self.isUnresponsive(host, at: now) {
-            health.unresponsive.insert(host)
-        }
-        for host in self.hosts where self.isDown(host, at: now) { health.down.insert(host) }
+        health.unresponsive = Set(self.otherVoters.filter { self.isUnresponsive($0, at: now) })
+        health.down = Set(self.hosts.filter { self.isDown($0, at: now) })
         for (host, directory) in self.voterChange.amnesic
         where self.directory(of: host) == directory {
             health.amnesicHosts.insert(host)
@@ -129,7 +126,8 @@ extension Node {
         }
         guard health.status.isFenced else { return health }
         health.endedRuns = Set(self.runs.ended)
-        health.heldLocks.formUnion(self.locks.attempts.unorderedNonces.filter(self.holdsLock))
+        health.heldLocks.formUnion(
+            self.locks.attempts.unorderedNonces.filter({ self.holdsLock($0) }))
         return health
     }
 }

@@ -23,7 +23,7 @@ struct ExternalStoreTests {
     }
 
     private func health(_ cluster: TestCluster, _ host: HostName) -> StoreHealth? {
-        cluster.hosts[host]?.node?.status(at: cluster.currentTime).store
+        cluster.hosts[host]?.node?.value.status(at: cluster.currentTime).store
     }
 
     /// Starts a job that prefers `host`, and returns its key.
@@ -52,7 +52,7 @@ struct ExternalStoreTests {
         cluster.run(for: .seconds(2))
         #expect(cluster.runners(of: moved).count == 1 && cluster.liveRun(of: kept, on: c) == run)
         #expect(cluster.value(of: "x", at: c) == "1")
-        #expect(cluster.hosts[b]?.node?.members.map(\.host) == Self.names)
+        #expect(cluster.hosts[b]?.node?.value.members.map(\.host) == Self.names)
     }
 
     @Test("A voter whose configuration has lost the engine does not vote from its disk (V4)")
@@ -104,7 +104,7 @@ struct ExternalStoreTests {
     @Test("In a store that is nearly full, reads cause at most ten commits in each interval (D5)")
     func pacedReads() throws {
         var cluster = try self.cluster()
-        cluster.hosts[a]?.node?.externalStore.isNearlyFull = true
+        cluster.hosts[a]?.node?.value.externalStore.isNearlyFull = true
         let before = try self.head(cluster).commitNumber
         for number in 0..<200 {
             _ = cluster.submit(.read(key("k\(number)")), at: a)
@@ -121,7 +121,8 @@ struct ExternalStoreTests {
         sourceLocation: SourceLocation = #_sourceLocation
     ) {
         let hasLostLease = cluster.run(
-            until: { cluster in hosts.contains { cluster.hosts[$0]?.node?.mayLaunch != true } },
+            until: { cluster in hosts.contains { cluster.hosts[$0]?.node?.value.mayLaunch != true }
+            },
             within: time)
         #expect(!hasLostLease, sourceLocation: sourceLocation)
     }
@@ -135,9 +136,9 @@ struct ExternalStoreTests {
         let run = cluster.liveRun(of: job, on: c)
         cluster.isStoreDown = true
         self.expectLeases(&cluster, for: .seconds(5))
-        #expect(Self.names.allSatisfy { cluster.hosts[$0]?.node?.quorum.awaitsStore == true })
+        #expect(Self.names.allSatisfy { cluster.hosts[$0]?.node?.value.quorum.awaitsStore == true })
         #expect(cluster.perform(.read(key("x")), at: a) == .noQuorum)
-        func size() -> Int { "\(cluster.hosts[a]?.node?.externalStore as Any)".utf8.count }
+        func size() -> Int { "\(cluster.hosts[a]?.node?.value.externalStore as Any)".utf8.count }
         let before = size()
         for number in 0..<100 { _ = cluster.submit(.read(key("k\(number)")), at: b) }
         self.expectLeases(&cluster, for: .seconds(30))
@@ -165,7 +166,8 @@ struct ExternalStoreTests {
         let isReached = cluster.run(
             until: { [a] in
                 let node = $0.hosts[a]?.node
-                let configuration = hasRisen ? node?.configuration : node?.voterChange.next
+                let configuration =
+                    hasRisen ? node?.value.configuration : node?.value.voterChange.next
                 return configuration?.leaseDuration == .seconds(12)
             }, within: .seconds(20))
         try #require(isReached)
@@ -188,7 +190,7 @@ struct ExternalStoreTests {
         self.expectLeases(&cluster, [a], for: .seconds(10))
         cluster.crashAgent(b)
         cluster.run(for: .seconds(4))
-        #expect(cluster.hosts[a]?.node?.mayLaunch == false)
+        #expect(cluster.hosts[a]?.node?.value.mayLaunch == false)
         #expect(self.health(cluster, a)?.missingStandby == b)
         cluster.run(for: .seconds(20))
         cluster.start(b)
@@ -214,7 +216,7 @@ struct ExternalStoreTests {
     func unrecordedStandby() throws {
         var cluster = try self.cluster(standbys: 0)
         cluster.set("x", to: "1", at: a)
-        let survivor = cluster.hosts[a]?.node?.replicaHost == b ? c : b
+        let survivor = cluster.hosts[a]?.node?.value.replicaHost == b ? c : b
         let lost = Self.names.filter { $0 != survivor }
         for host in lost { cluster.crashMachine(host) }
         cluster.crashAgent(survivor)
@@ -250,7 +252,7 @@ struct ExternalStoreTests {
     @Test("A host that reconnects later than the store keeps its session (S13, V12)")
     func graceAfterOutage() throws {
         var cluster = try self.cluster(standbys: 0)
-        let session = try #require(cluster.hosts[c]?.node?.localSessionID)
+        let session = try unwrap(cluster.hosts[c]?.node?.value.localSessionID)
         cluster.isolate(c)
         cluster.isStoreDown = true
         cluster.run(for: .seconds(15))
@@ -258,7 +260,7 @@ struct ExternalStoreTests {
         cluster.run(for: .seconds(2))
         cluster.shouldDeliver = { _, _, _ in true }
         cluster.run(for: .seconds(10))
-        #expect(cluster.hosts[c]?.node?.localSessionID == session)
+        #expect(cluster.hosts[c]?.node?.value.localSessionID == session)
     }
 
     @Test("With commits of a fifth of the lease, everything works and nothing is repeated (V11)")
@@ -327,7 +329,7 @@ struct ExternalStoreTests {
     @Test("A replica whose disk hangs as the version changes is replaced (D6, R10)")
     func hungReplica() throws {
         var cluster = try self.cluster(standbys: 0)
-        let replica = try #require(cluster.hosts[a]?.node?.replicaHost)
+        let replica = try unwrap(cluster.hosts[a]?.node?.value.replicaHost)
         var spec = JobSpec(command: ["/bin/job"])
         spec.placement.require = [Label(name: "host", value: replica.text)]
         _ = cluster.perform(.change(key("pinned"), .declare(spec)), at: a)
@@ -337,7 +339,7 @@ struct ExternalStoreTests {
         cluster.deliver(.diskStalled(true), to: replica, after: .zero)
         cluster.start(a)
         cluster.run(for: .seconds(20))
-        #expect(cluster.hosts[a]?.node?.replicaHost == (replica == b ? c : b))
+        #expect(cluster.hosts[a]?.node?.value.replicaHost == (replica == b ? c : b))
     }
 
     @Test("A voter that reaches only the store gives way before other hosts lose their leases (V9)")
@@ -726,7 +728,7 @@ struct ExternalStoreTests {
         var cluster = try self.cluster()
         cluster.set("x", to: "1", at: a)
         cluster.run(for: .seconds(2))
-        let replica = try #require(cluster.hosts[a]?.node?.replicaHost)
+        let replica = try unwrap(cluster.hosts[a]?.node?.value.replicaHost)
         cluster.store = .init()
         cluster.run(for: .seconds(15))
         _ = cluster.submit(.recover(lost: []), at: a)
@@ -760,7 +762,7 @@ struct ExternalStoreTests {
         #expect(try self.head(cluster).voter.host == b)
         #expect(cluster.value(of: "x", at: c) == "1")
         let isRemoved = [a, b].map {
-            cluster.hosts[$0]?.node?.health(at: cluster.currentTime).isRemoved
+            cluster.hosts[$0]?.node?.value.health(at: cluster.currentTime).isRemoved
         }
         #expect(isRemoved == [true, false])
     }
@@ -787,7 +789,7 @@ struct ExternalStoreTests {
         let snapshot = cluster.store
         cluster.set("y", to: "lost", at: a)
         cluster.run(for: .seconds(2))
-        let survivor = cluster.hosts[a]?.node?.replicaHost == b ? c : b
+        let survivor = cluster.hosts[a]?.node?.value.replicaHost == b ? c : b
         let lost = Self.names.filter { $0 != survivor }
         for host in lost { cluster.crashMachine(host) }
         cluster.store = snapshot

@@ -24,7 +24,7 @@ struct DormantScheduleTests {
     @Test("Nothing visits or offers a schedule until shortly before its tick, which is on time")
     func wakeUp() throws {
         var cluster = try self.cluster(tickAfter: .seconds(120))
-        #expect(cluster.hosts[self.voter]?.node?.activeKeys.isEmpty == true)
+        #expect(cluster.hosts[self.voter]?.node?.value.activeKeys.isEmpty == true)
         #expect(self.keys.allSatisfy { cluster.cachedRecord($0, on: self.worker) == nil })
         cluster.crashAgent(self.worker)
         cluster.start(self.worker)
@@ -54,15 +54,15 @@ struct DormantScheduleTests {
         cluster.start(self.worker)
         cluster.run(for: .seconds(35))
         let node = try #require(cluster.hosts[self.worker]?.node)
-        let time = node.clock.latestWall(
-            among: node.hosts, at: cluster.currentTime(of: self.worker))
+        let time = node.value.clock.latestWall(
+            among: node.value.hosts, at: cluster.currentTime(of: self.worker))
         #expect(abs(time.milliseconds - cluster.currentTime.wall.milliseconds) < 100)
     }
 
     @Test("The clocks of hosts that have fallen silent make room for others")
     func silentClocks() throws {
         var cluster = try self.cluster(tickAfter: .seconds(3600))
-        var clock = try #require(cluster.hosts[self.voter]?.node).clock
+        var clock = try #require(cluster.hosts[self.voter]?.node).value.clock
         let start = cluster.currentTime
         for number in 1...16 {
             clock.record(

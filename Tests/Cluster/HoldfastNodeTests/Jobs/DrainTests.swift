@@ -71,7 +71,7 @@ struct DrainTests {
         #expect(cluster.runners(of: free).map { $0 == host } == [isShared])
         setStalled(false)
         cluster.run(for: .seconds(8))
-        #expect(cluster.hosts[name("b")]?.node?.candidates.count { !$0.hasFailedDisk } == 3)
+        #expect(cluster.hosts[name("b")]?.node?.value.candidates.count { !$0.hasFailedDisk } == 3)
     }
 
     @Test("D6: A host whose disk hangs keeps its lease through reconfigurations, and does not vote")
@@ -89,7 +89,7 @@ struct DrainTests {
         for change in changes {
             try cluster.changeMembership(change, at: other)
             let hasLostLease = cluster.run(until: { !$0.isServing(host) }, within: .seconds(8))
-            #expect(!hasLostLease && cluster.hosts[host]?.node?.mayVote == false)
+            #expect(!hasLostLease && cluster.hosts[host]?.node?.value.mayVote == false)
         }
         #expect(cluster.liveRun(of: pinned, on: host) == run)
     }
@@ -162,7 +162,7 @@ struct DrainTests {
         #expect(cluster.runners(of: tick).count == 1 && cluster.runners(of: once).count == 1)
         let outcomes = cluster.cachedRecord(key("pinned"), on: b)?.schedule?.outcomes
         #expect(outcomes?.map(\.kind) == [.missed(.drained)])
-        #expect(cluster.hosts[a]?.node?.lockView.drainedJobs == nil)
+        #expect(cluster.hosts[a]?.node?.value.lockView.drainedJobs == nil)
     }
 
     @Test("C9: A rebalance moves every job that a drain would, and counts the others")
@@ -206,7 +206,7 @@ struct DrainTests {
             let (b, pinned) = (name("b"), key("pinned"))
             cluster.clockSkewMilliseconds[skewedHost] = 3_600_000
             let local = cluster.currentTime(of: name("a"))
-            let now = try #require(cluster.hosts[name("a")]?.node?.clusterTime(at: local))
+            let now = try unwrap(cluster.hosts[name("a")]?.node?.value.clusterTime(at: local))
             let until = WallTime(milliseconds: now.milliseconds + 30_000)
             Self.drain(b, HostRecord.Drain(until: until), &cluster)
             Self.declare(pinned, Self.service { $0.placement = Self.pinned(b) }, &cluster)

@@ -73,13 +73,13 @@ struct FailoverTests {
         cluster.crashMachine(a)
         cluster.run(for: .seconds(4))
         isWithholding.isSet = true
-        let voter = try #require(cluster.hosts[b]?.node?.sessionVoter)
+        let voter = try unwrap(cluster.hosts[b]?.node?.value.sessionVoter)
         let remaining = try #require(voter.nextExpiry(after: cluster.currentTime.clocks))
         cluster.run(for: remaining - .microseconds(500))
         isWithholding.isSet = false
         cluster.inject(try #require(withheld.messages.last).message, from: c, to: b)
         cluster.run(for: .seconds(2))
-        #expect(cluster.hosts[b]?.node?.learner.sessions[a]?.record.isOpen == false)
+        #expect(cluster.hosts[b]?.node?.value.learner.sessions[a]?.record.isOpen == false)
     }
 
     @Test("S3: A session expires even if a round trip takes longer than the pre-vote interval")
@@ -261,12 +261,12 @@ struct FailoverTests {
             cluster.run(for: .seconds(10))
             // The round trip to the other voters is 2 ms.
             #expect(
-                cluster.hosts[name("a")]?.node?.requestTimeout
+                cluster.hosts[name("a")]?.node?.value.requestTimeout
                     == .milliseconds(size > 1 ? 5016 : 5000))
             guard size > 1 else { continue }
             cluster.shouldDeliver = { _, _, _ in false }
             cluster.run(for: .seconds(5))
-            #expect(cluster.hosts[name("a")]?.node?.requestTimeout == .seconds(2))
+            #expect(cluster.hosts[name("a")]?.node?.value.requestTimeout == .seconds(2))
         }
     }
 

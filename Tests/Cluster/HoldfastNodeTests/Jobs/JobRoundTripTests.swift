@@ -124,7 +124,7 @@ struct JobRoundTripTests {
                 try #require(runs)
                 cluster.exit(key, on: host, code: 1)
                 cluster.run(for: .milliseconds(50))
-                let outcome = cluster.hosts[host]?.node?.learner.keys[key]?.record.lastOutcome
+                let outcome = cluster.hosts[host]?.node?.value.learner.keys[key]?.record.lastOutcome
                 #expect(outcome?.termination == .exited(code: 1))
             }
             try self.change(key, .stop, &cluster, at: host)
@@ -134,7 +134,7 @@ struct JobRoundTripTests {
     private func waitForVoters(_ hosts: [HostName], _ cluster: inout TestCluster) throws {
         let areVoting = cluster.run(
             until: { cluster in
-                hosts.allSatisfy { cluster.hosts[$0]?.node?.mayVote == true }
+                hosts.allSatisfy { cluster.hosts[$0]?.node?.value.mayVote == true }
             }, within: .seconds(30))
         try #require(areVoting)
         cluster.run(for: .seconds(2))
@@ -171,7 +171,7 @@ struct JobRoundTripTests {
     private func backup(
         _ cluster: inout TestCluster, at host: HostName
     ) throws -> (rows: [RegisterRow], longest: Duration) {
-        let configuration = try #require(cluster.hosts[host]?.node?.configuration)
+        let configuration = try unwrap(cluster.hosts[host]?.node?.value.configuration)
         var (writer, reader) = (BackupWriter(), BackupReader())
         var file = writer.encodeHeader(
             BackupFile.Header(

@@ -48,7 +48,7 @@ struct QueueBallotTests {
             self.cluster.run(for: .milliseconds(50))
         }
 
-        private var cache: Learner { self.cluster.hosts[self.host]?.node?.cache ?? Learner() }
+        private var cache: Learner { self.cluster.hosts[self.host]?.node?.value.cache ?? Learner() }
         var tasks: [QueuedTask] {
             self.names.compactMap { self.cache.entries[$0.entry]?.record.task }
         }
@@ -123,7 +123,7 @@ struct QueueBallotTests {
             }
             var snapshot = QueueDispatcher.Snapshot(
                 queue: cache.keys[self.queue]?.record.job, index: index,
-                hosts: self.cluster.hosts[self.host]?.node?.candidates ?? [],
+                hosts: self.cluster.hosts[self.host]?.node?.value.candidates ?? [],
                 entry: { cache.entries[$0]?.record }, slot: { cache.keys[$0]?.record })
             snapshot.voters = Set(TestCluster.names)
             snapshot.isPaused =

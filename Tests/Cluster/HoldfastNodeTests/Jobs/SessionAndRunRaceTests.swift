@@ -46,7 +46,7 @@ struct SessionAndRunRaceTests {
         cluster.run(for: .seconds(15))
         let healed = try #require(cluster.hosts[self.c]?.disk.registers[register])
         #expect(try SessionRecord(bytes: healed.value) == before)
-        #expect(cluster.hosts[self.a]?.node?.quorum.reachable == 3)
+        #expect(cluster.hosts[self.a]?.node?.value.quorum.reachable == 3)
     }
 
     @Test("S2 °: A host fences itself when a majority reports a close that is not known as chosen")
@@ -71,7 +71,7 @@ struct SessionAndRunRaceTests {
         #expect(isOver)
         let isBack = cluster.run(until: { [a] in $0.isServing(a) }, within: .seconds(5))
         #expect(isBack)
-        #expect(cluster.hosts[self.a]?.node?.localSessionID?.epoch == epoch + 1)
+        #expect(cluster.hosts[self.a]?.node?.value.localSessionID?.epoch == epoch + 1)
     }
 
     @Test("S7: A session that expired while its only voter was starting is still closed")
@@ -80,7 +80,7 @@ struct SessionAndRunRaceTests {
         cluster.start()
         let isUp = cluster.run(until: { [a] in $0.isServing(a) }, within: .seconds(20))
         try #require(isUp)
-        let epoch = try #require(cluster.hosts[self.a]?.node?.localSessionID?.epoch)
+        let epoch = try #require(cluster.hosts[self.a]?.node?.value.localSessionID?.epoch)
         cluster.crashMachine(self.a)
         cluster.hosts[self.a]?.guardProcess = FakeGuard()
         // This delay exceeds the grace period, which starts with the process.
@@ -88,7 +88,7 @@ struct SessionAndRunRaceTests {
         cluster.start(self.a)
         let isBack = cluster.run(until: { [a] in $0.isServing(a) }, within: .seconds(20))
         #expect(isBack)
-        #expect(cluster.hosts[self.a]?.node?.localSessionID?.epoch == epoch + 1)
+        #expect(cluster.hosts[self.a]?.node?.value.localSessionID?.epoch == epoch + 1)
     }
 
     @Test("S10: Without cgroups, a host waits out its lease after its guard dies")
@@ -229,23 +229,27 @@ struct SessionAndRunRaceTests {
     func acknowledgmentsDoNotCarryOver() throws {
         let cluster = try TestCluster.serving()
         var node = try #require(cluster.hosts[self.a]?.node)
-        guard case .serving(let first) = node.session.phase else {
+        guard case .serving(let first) = node.value.session.phase else {
             Issue.record("it holds no session")
             return
         }
-        let earlier = node.session.lastHeartbeat
-        var hello = try #require(node.session.guardLink).hello
+        let earlier = node.value.session.lastHeartbeat
+        var hello = try #require(node.value.session.guardLink).hello
         hello.session = GuardSession(
-            epoch: first.epoch + 1, nonce: Nonce(high: 9, low: 9), owner: node.membership.acceptor,
-            fencingBudget: node.settings.lease.hardDeadline,
-            wakeUpDelay: node.settings.lease.wakeUpLatency)
-        _ = node.session.handleHello(hello, node.configuration, &node.outbox)
+            epoch: first.epoch + 1, nonce: Nonce(high: 9, low: 9),
+            owner: node.value.membership.acceptor,
+            fencingBudget: node.value.settings.lease.hardDeadline,
+            wakeUpDelay: node.value.settings.lease.wakeUpLatency)
+        func greet(_ node: inout Node) {
+            _ = node.session.handleHello(hello, node.configuration, &node.outbox)
+        }
+        greet(&node.value)
         for host in [self.b, self.c] {
             for sequence in earlier - 20...earlier {
-                node.handleHeartbeatAck(first.agentNumber, sequence, from: host)
+                node.value.handleHeartbeatAck(first.agentNumber, sequence, from: host)
             }
         }
-        guard case .serving(let second) = node.session.phase else {
+        guard case .serving(let second) = node.value.session.phase else {
             Issue.record("it holds no session")
             return
         }
@@ -257,7 +261,7 @@ struct SessionAndRunRaceTests {
     func heartbeatNumbersDifferAcrossReboots() throws {
         var cluster = try TestCluster.serving()
         func newest() throws -> UInt64 {
-            try #require(cluster.hosts[self.a]?.node).session.lastHeartbeat
+            try #require(cluster.hosts[self.a]?.node).value.session.lastHeartbeat
         }
         let earlier = try newest()
         cluster.crashMachine(self.a)
@@ -283,13 +287,13 @@ struct SessionAndRunRaceTests {
         for index in 0..<30_000 {
             let digits = String(index)
             let text = String(repeating: "x", count: 255 - digits.utf8.count) + digits
-            node.learn(
+            node.value.learn(
                 RegisterID(bucket: bucket, key: text),
                 Accepted(ballot: Ballot(counter: 1, incarnation: 1), value: value))
         }
-        _ = node.receive(.timerFired, at: node.now)
-        node.handleDigest([UInt64](repeating: 1, count: Learner.bucketCount), from: self.b)
-        let sizes = node.receive(.timerFired, at: node.now).map { effect in
+        _ = node.value.receive(.timerFired, at: node.value.now)
+        node.value.handleDigest([UInt64](repeating: 1, count: Learner.bucketCount), from: self.b)
+        let sizes = node.value.receive(.timerFired, at: node.value.now).map { effect in
             if case .send(let envelope, _) = effect {
                 envelope.bytes.count
             } else {
@@ -356,10 +360,10 @@ struct SessionAndRunRaceTests {
         let register = RegisterID.key(key("k"))
         let ballot = Ballot(counter: 1_000_000, incarnation: 1)
         for isStalled in [true, false] {
-            _ = node.receive(.diskStalled(isStalled), at: cluster.currentTime)
-            node.dispatch(.prepare(attempt: 1, register, ballot), from: self.b, watermark: 0)
-            #expect(node.outbox.hasWaitingReplies != isStalled)
-            #expect(node.popEffects().isEmpty == isStalled)
+            _ = node.value.receive(.diskStalled(isStalled), at: cluster.currentTime)
+            node.value.dispatch(.prepare(attempt: 1, register, ballot), from: self.b, watermark: 0)
+            #expect(node.value.outbox.hasWaitingReplies != isStalled)
+            #expect(node.value.popEffects().isEmpty == isStalled)
         }
         // The cluster continues without the stalled voter.
         cluster.run(for: .milliseconds(10))

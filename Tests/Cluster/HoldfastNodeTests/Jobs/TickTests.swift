@@ -190,10 +190,11 @@ struct TickTests {
         cluster.clockSkewMilliseconds[self.c] = 3_600_000
         cluster.run(for: .seconds(3))
         let wrong = try #require(cluster.hosts[self.c]?.node)
-        #expect(wrong.scheduleWarnings.contains { $0.contains("1h ahead of") })
+        #expect(wrong.value.scheduleWarnings.contains { $0.contains("1h ahead of") })
         let right = try #require(cluster.hosts[self.a]?.node)
-        #expect(right.scheduleWarnings.count == 1)
-        #expect(right.scheduleWarnings.first?.hasPrefix("the clock of \(self.c) is 1h") == true)
+        #expect(right.value.scheduleWarnings.count == 1)
+        #expect(
+            right.value.scheduleWarnings.first?.hasPrefix("the clock of \(self.c) is 1h") == true)
     }
 
     @Test("A schedule cannot be declared without the clocks of a majority")
@@ -234,12 +235,12 @@ struct TickTests {
         self.run(&cluster, for: .seconds(25))
         #expect(cluster.launches.isEmpty)
         let node = try #require(cluster.hosts[self.a]?.node)
-        #expect(node.scheduleWarnings.contains { $0.contains("Europe/Berlin") })
+        #expect(node.value.scheduleWarnings.contains { $0.contains("Europe/Berlin") })
         _ = cluster.perform(.change(try Key("other"), .declare(Self.spec())), at: self.a)
         _ = cluster.perform(.change(self.job, .remove), at: self.a)
         cluster.run(for: .seconds(1))
         let without = try #require(cluster.hosts[self.a]?.node)
-        #expect(without.scheduleWarnings.isEmpty)
+        #expect(without.value.scheduleWarnings.isEmpty)
     }
 
     @Test("A host warns when a peer has different rules for a time zone")
@@ -247,7 +248,7 @@ struct TickTests {
         var cluster = try TestCluster.serving()
         try self.declareJob(&cluster)
         cluster.run(for: .seconds(2))
-        #expect(cluster.hosts[self.a]?.node?.scheduleWarnings == [])
+        #expect(cluster.hosts[self.a]?.node?.value.scheduleWarnings == [])
         cluster.shouldDeliver = { envelope, _, _ in
             if case .clock = envelope.message { false } else { true }
         }
@@ -259,7 +260,9 @@ struct TickTests {
         cluster.run(for: .milliseconds(10))
         let node = try #require(cluster.hosts[self.a]?.node)
         #expect(
-            node.scheduleWarnings.contains { $0.contains("b and this host have different rules") })
+            node.value.scheduleWarnings.contains {
+                $0.contains("b and this host have different rules")
+            })
     }
 
     @Test("No tick runs during a pause, and those ticks count as missed afterward")
@@ -341,7 +344,8 @@ struct TickTests {
         let host = try #require(cluster.runners(of: self.job).first)
         let token = try #require(cluster.liveRun(of: self.job, on: host)?.token)
         func isSet() -> Bool {
-            cluster.hosts[host]?.node?.outbox.timers.isSet(.runTimeout(self.job, token)) ?? false
+            cluster.hosts[host]?.node?.value.outbox.timers.isSet(.runTimeout(self.job, token))
+                ?? false
         }
         #expect(isSet())
         cluster.exit(self.job, on: host, code: 0)

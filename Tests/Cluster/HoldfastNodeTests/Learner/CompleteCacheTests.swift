@@ -30,12 +30,13 @@ struct CompleteCacheTests {
         if isRestarted { cluster.start(self.c) }
         let hasQuorum = cluster.run(
             until: {
-                $0.hosts[self.c]?.node?.quorumContact.isLost(at: $0.currentTime.clocks) == false
+                $0.hosts[self.c]?.node?.value.quorumContact.isLost(at: $0.currentTime.clocks)
+                    == false
             },
             within: .seconds(10))
         #expect(hasQuorum)
         #expect(cluster.perform(.syncAll, at: self.c) == .synced)
-        #expect(cluster.hosts[self.c]?.node?.cache.keys.count == Self.count)
+        #expect(cluster.hosts[self.c]?.node?.value.cache.keys.count == Self.count)
     }
 
     @Test("A listing fails while the records that a scan has found cannot be read")
@@ -68,6 +69,6 @@ struct CompleteCacheTests {
         }
         cluster.run(for: .seconds(3))
         #expect(cluster.perform(.syncAll, at: self.e) == .synced)
-        #expect(cluster.hosts[self.e]?.node?.cache.keys.count == Self.count)
+        #expect(cluster.hosts[self.e]?.node?.value.cache.keys.count == Self.count)
     }
 }

@@ -64,16 +64,16 @@ struct NonVoterUpdateFeedTests {
             _ = cluster.submit(.change(key("k\(index)"), .declare(spec)), at: self.a)
         }
         cluster.run(for: .seconds(10))
-        #expect(cluster.hosts[self.e]?.node?.cache.keys.count == 0)
+        #expect(cluster.hosts[self.e]?.node?.value.cache.keys.count == 0)
         #expect(cluster.perform(.syncAll, at: self.e) == .synced)
-        #expect(cluster.hosts[self.e]?.node?.cache.keys.count == 300)
+        #expect(cluster.hosts[self.e]?.node?.value.cache.keys.count == 300)
 
         _ = cluster.perform(.change(key("new"), .declare(Self.service(on: self.d))), at: self.a)
         cluster.run(for: .seconds(1))
         #expect(cluster.cachedRecord(key("new"), on: self.e)?.holder != nil)
 
         // Crash the voter that feeds the subscription. Another voter serves the next request.
-        let source = try #require(cluster.hosts[self.e]?.node?.subscription.source)
+        let source = try #require(cluster.hosts[self.e]?.node?.value.subscription.source)
         cluster.crashMachine(source)
         cluster.run(for: .seconds(5))
         let other = try #require(TestCluster.names.first { $0 != source })
@@ -89,7 +89,7 @@ struct NonVoterUpdateFeedTests {
         #expect(cluster.cachedRecord(key("newer"), on: self.e) != nil)
 
         cluster.run(for: .seconds(90))
-        #expect(cluster.hosts[self.e]?.node?.cache.keys.count == 0)
+        #expect(cluster.hosts[self.e]?.node?.value.cache.keys.count == 0)
     }
 
     @Test("A balance does not revive an expired subscription, whose records are gone")
@@ -125,7 +125,7 @@ struct NonVoterUpdateFeedTests {
             _ = cluster.perform(.changeEntry(entry, put, within: nil), at: self.e)
         }
         func valueCount(_ cluster: TestCluster) -> Int? {
-            cluster.hosts[self.e]?.node?.cache.entries.count { $0.value.record.value != nil }
+            cluster.hosts[self.e]?.node?.value.cache.entries.count { $0.value.record.value != nil }
         }
         try #require(valueCount(cluster) == 2)
         let lost = [name("b"), name("c"), self.d]
@@ -150,7 +150,7 @@ struct NonVoterUpdateFeedTests {
     @Test("A value bound to a process on a non-voter ends with it, even after an agent restart")
     func processBindingOnNonVoter() throws {
         var cluster = try TestCluster.withNonVoters()
-        let session = try #require(cluster.hosts[self.d]?.node?.openSession)
+        let session = try unwrap(cluster.hosts[self.d]?.node?.value.openSession)
         let identity = ProcessIdentity(
             bootID: Identifier128(high: 1, low: 2), processID: 77, startTicks: 5)
         let entry = EntryID(key: key("mine"))
@@ -222,11 +222,11 @@ struct NonVoterUpdateFeedTests {
         _ = cluster.perform(.change(web, .declare(Self.service(on: self.d))), at: self.a)
         cluster.run(for: .seconds(2))
         let voter = try #require(cluster.hosts[self.a]?.node)
-        let accepted = try #require(voter.cache.value(of: .key(web)))
+        let accepted = try #require(voter.value.cache.value(of: .key(web)))
         cluster.inject(
             .offer(web, accepted, waited: .seconds(50)), from: self.a, to: self.e)
         cluster.run(for: .milliseconds(5))
-        let cached = try #require(cluster.hosts[self.e]?.node?.cache.keys[web])
+        let cached = try #require(cluster.hosts[self.e]?.node?.value.cache.keys[web])
         #expect(cluster.currentTime.clocks.holderElapsed(since: cached.learnedAt) >= .seconds(50))
     }
 

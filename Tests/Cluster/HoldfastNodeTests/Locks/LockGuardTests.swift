@@ -42,8 +42,8 @@ struct LockGuardTests {
         cluster.run(for: .seconds(2))
         var node = try #require(cluster.hosts[Self.host]?.node)
         #expect(Self.holds(3, cluster) && old.lock?.waiters.count == 2)
-        node.reconcileLock(Self.lock, old)
-        for case .sendToGuard(let request) in node.outbox.popEffects() {
+        node.value.reconcileLock(Self.lock, old)
+        for case .sendToGuard(let request) in node.value.outbox.popEffects() {
             Issue.record("the agent sends \(request)")
         }
     }
@@ -115,7 +115,7 @@ struct LockGuardTests {
         #expect(Self.holds(2, cluster) == (containment == .cgroup))
         cluster.run(for: .seconds(12))
         #expect(Self.holds(2, cluster))
-        #expect(cluster.hosts[Self.host]?.node?.locks.attempts.count == 0)
+        #expect(cluster.hosts[Self.host]?.node?.value.locks.attempts.count == 0)
     }
 
     @Test("A holder that releases while the guard is disconnected is detached later, not killed")
@@ -173,7 +173,7 @@ struct LockGuardTests {
             #expect(Self.updates(1, cluster).last == (endsWithProcess ? .released : survivorUpdate))
             #expect(Self.holds(2, cluster) == endsWithProcess)
             #expect(cluster.hosts[Self.host]?.guardProcess?.killed.isEmpty == true)
-            let lock = cluster.hosts[Self.other]?.node?.cache.keys[Self.lock]?.record.lock
+            let lock = cluster.hosts[Self.other]?.node?.value.cache.keys[Self.lock]?.record.lock
             #expect(lock?.holders.first?.queueEntry.processID == (endsWithProcess ? 102 : 4711))
         }
     }

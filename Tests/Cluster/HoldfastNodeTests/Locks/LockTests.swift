@@ -403,7 +403,7 @@ struct LockTests {
         cluster.hosts[host]?.guardProcess?.ignoresAttachments = true
         Self.requestLock(&cluster, 1, at: 0, hold: .processOnly)
         cluster.run(for: .milliseconds(50))
-        let record = cluster.hosts[host]?.node?.cache.keys[Self.key]?.record
+        let record = cluster.hosts[host]?.node?.value.cache.keys[Self.key]?.record
         let nonce = try #require(record?.lock?.holders.first?.queueEntry.nonce)
         #expect(!Self.wasGranted(1, cluster))
         cluster.deliver(

@@ -61,7 +61,7 @@ struct MembershipTests {
     }
 
     private func voters(_ cluster: TestCluster, at host: HostName) -> [HostName] {
-        cluster.hosts[host]?.node?.configuration?.voters.map(\.host) ?? []
+        cluster.hosts[host]?.node?.value.configuration?.voters.map(\.host) ?? []
     }
 
     /// Runs the cluster until every host in `names` is voting and has exactly `names` as its
@@ -74,7 +74,7 @@ struct MembershipTests {
             until: { cluster in
                 names.allSatisfy { host in
                     self.voters(cluster, at: host) == names
-                        && cluster.hosts[host]?.node?.mayVote == true
+                        && cluster.hosts[host]?.node?.value.mayVote == true
                 }
             }, within: limit)
         let found = names.map { "\($0): \(self.voters(cluster, at: $0).map(\.text))" }
@@ -138,7 +138,7 @@ struct MembershipTests {
         #expect(self.get("x3", &cluster, at: self.b) == "x3")
         self.join(self.c, &cluster, through: self.b)
         self.expectVoters([self.a, self.b, self.c], &cluster)
-        #expect(cluster.hosts[self.a]?.node?.configuration?.version == 2)
+        #expect(cluster.hosts[self.a]?.node?.value.configuration?.version == 2)
         // After the first host fails, the other two still have all values.
         cluster.run(for: .seconds(8))
         cluster.crashMachine(self.a)
@@ -164,10 +164,12 @@ struct MembershipTests {
         self.join(self.c, &cluster, through: self.a, replacing: self.c)
         let fresh = cluster.hosts[self.c]?.disk.acceptor
         let isReplaced = cluster.run(
-            until: { $0.hosts[self.a]?.node?.configuration?.voter(self.c)?.acceptor == fresh },
+            until: {
+                $0.hosts[self.a]?.node?.value.configuration?.voter(self.c)?.acceptor == fresh
+            },
             within: .seconds(20))
         #expect(isReplaced)
-        #expect(cluster.hosts[self.a]?.node?.configuration?.version == 3)
+        #expect(cluster.hosts[self.a]?.node?.value.configuration?.version == 3)
         self.expectVoters([self.a, self.b, self.c], &cluster)
         cluster.crashMachine(self.a)
         #expect(self.get("x", &cluster, at: self.c) == "x")
@@ -195,7 +197,9 @@ struct MembershipTests {
         outage.crashMachine(self.c)
         #expect(
             outage.run(
-                until: { $0.hosts[self.b]?.node?.cache.sessions[self.c]?.record.isOpen == false },
+                until: {
+                    $0.hosts[self.b]?.node?.value.cache.sessions[self.c]?.record.isOpen == false
+                },
                 within: .seconds(20)) == true)
         #expect(
             outage.perform(.rekey(key), at: self.b)
@@ -211,7 +215,7 @@ struct MembershipTests {
             return
         }
         func keys(_ cluster: TestCluster) -> [Identifier128?] {
-            names.map { cluster.hosts[$0]?.node?.members.first { $0.host == self.b }?.key }
+            names.map { cluster.hosts[$0]?.node?.value.members.first { $0.host == self.b }?.key }
         }
         let isKnown = cluster.run(until: { keys($0) == [key, key, key] }, within: .seconds(5))
         #expect(isKnown)
@@ -259,7 +263,7 @@ struct MembershipTests {
             return
         }
         cluster.run(for: .seconds(1))
-        let current = try #require(cluster.hosts[self.a]?.node?.configuration)
+        let current = try unwrap(cluster.hosts[self.a]?.node?.value.configuration)
         let acceptor = try #require(cluster.hosts[self.d]?.disk.acceptor)
         let removedVoter = ClusterConfiguration.Voter(host: self.d, acceptor: acceptor)
         // Send a newer configuration with d as the only voter, and a conflicting one with the
@@ -269,7 +273,7 @@ struct MembershipTests {
         for configuration in [current.next(voters: [removedVoter], desiredVoterCount: 1), other] {
             cluster.inject(.configuration(configuration), from: self.d, to: self.a)
             cluster.run(for: .seconds(1))
-            #expect(cluster.hosts[self.a]?.node?.configuration == current)
+            #expect(cluster.hosts[self.a]?.node?.value.configuration == current)
         }
         self.put("value", &cluster, at: self.a)
     }
@@ -357,9 +361,9 @@ struct MembershipTests {
                 cluster.run(for: .milliseconds(8))
             }
         }
-        #expect(cluster.hosts[self.a]?.node?.cache.entries.count == 4200)
+        #expect(cluster.hosts[self.a]?.node?.value.cache.entries.count == 4200)
         cluster.run(for: .seconds(30))
-        #expect(cluster.hosts[self.a]?.node?.cache.entries.count == 0)
+        #expect(cluster.hosts[self.a]?.node?.value.cache.entries.count == 0)
         #expect(cluster.hosts[self.a]?.disk.registers.keys.count(where: \.isEntry) == 0)
     }
 
@@ -384,12 +388,13 @@ struct MembershipTests {
             until: { cluster in
                 cluster.hosts.values.allSatisfy { host in
                     host.disk.registers.keys.count(where: \.isEntry) <= 6
-                        && host.node?.cache.entries.count ?? 0 <= 6
+                        && host.node?.value.cache.entries.count ?? 0 <= 6
                 }
             }, within: .seconds(20))
         #expect(isCollected)
         #expect(
-            cluster.hosts[self.b]?.node?.proposals.states.keys.count(where: \.isEntry) ?? 0 <= 6)
+            cluster.hosts[self.b]?.node?.value.proposals.states.keys.count(where: \.isEntry) ?? 0
+                <= 6)
         #expect(self.get("x39", &cluster, at: self.c) == "x39")
         #expect(self.get("x3", &cluster, at: self.c) == nil)
         let put = EntryPut(value: [1], condition: .absent, at: cluster.currentTime.wall)
@@ -412,7 +417,7 @@ struct MembershipTests {
         // Subscribe as a watcher would, so that a non-voter caches all records.
         #expect(cluster.perform(.syncAll, at: partitioned) == .synced)
         func cachedCount(_ cluster: TestCluster, _ host: HostName) -> Int? {
-            cluster.hosts[host]?.node?.cache.entries.count
+            cluster.hosts[host]?.node?.value.cache.entries.count
         }
         let isKnown = cluster.run(
             until: { cachedCount($0, partitioned) == 11 }, within: .seconds(5))
@@ -465,7 +470,7 @@ struct MembershipTests {
             return
         }
         let isVoting = cluster.run(
-            until: { $0.hosts[self.a]?.node?.mayVote == true }, within: .seconds(20))
+            until: { $0.hosts[self.a]?.node?.value.mayVote == true }, within: .seconds(20))
         #expect(isVoting)
         #expect(cluster.nowNanoseconds - startTime >= 6_000_000_000)
         #expect(self.get("x", &cluster, at: self.a) == "x")
@@ -481,13 +486,13 @@ struct MembershipTests {
         self.put("y", &cluster, at: self.d)
 
         // A lost host falsely claims to have recovered the cluster without the others (R3).
-        let current = try #require(cluster.hosts[self.a]?.node?.configuration)
+        let current = try unwrap(cluster.hosts[self.a]?.node?.value.configuration)
         let forged = current.recovered(
             by: try #require(current.origin?.lost.first), without: current.voters,
             nonce: Nonce(high: 1, low: 1), base: 1, time: cluster.currentTime.wall)
         cluster.inject(.configuration(forged), from: self.b, to: self.a, cluster: forged.cluster)
         cluster.run(for: .seconds(1))
-        #expect(cluster.hosts[self.a]?.node?.configuration?.cluster == current.cluster)
+        #expect(cluster.hosts[self.a]?.node?.value.configuration?.cluster == current.cluster)
     }
 
     @Test("R4: A backup contains every value, and a new cluster starts with them")
@@ -535,7 +540,7 @@ struct MembershipTests {
         }
         #expect(configuration.desiredVoterCount == 5 && configuration.replacementDelay == nil)
         let isVoting = cluster.run(
-            until: { $0.hosts[self.d]?.node?.mayVote == true }, within: .seconds(20))
+            until: { $0.hosts[self.d]?.node?.value.mayVote == true }, within: .seconds(20))
         #expect(isVoting)
         for number in 0..<30 {
             #expect(self.get("x\(number)", &cluster, at: self.d) == "x\(number)")

@@ -24,7 +24,7 @@ struct VoterReplacementTests {
     @Test("The default replacement delay is five minutes")
     func defaultDelay() throws {
         let cluster = try TestCluster.joined([self.a])
-        #expect(cluster.hosts[self.a]?.node?.configuration?.replacementDelay == .seconds(300))
+        #expect(cluster.hosts[self.a]?.node?.value.configuration?.replacementDelay == .seconds(300))
     }
 
     @Test("A non-voter takes the slot after the delay, and keeps it when the old voter returns")
@@ -81,7 +81,7 @@ struct VoterReplacementTests {
         #expect(cluster.voterNames(at: self.a) == "abc")
         try cluster.changeMembership(.setVoters(3, []), at: self.a)
         #expect(cluster.voterNames(at: self.a) == "abd")
-        #expect(cluster.hosts[self.a]?.node?.configuration?.replacementDelay == nil)
+        #expect(cluster.hosts[self.a]?.node?.value.configuration?.replacementDelay == nil)
     }
 
     @Test("A voter keeps its slot if only the first voter cannot reach it")

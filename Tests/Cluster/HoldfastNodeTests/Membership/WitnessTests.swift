@@ -28,7 +28,7 @@ struct WitnessTests {
     }
 
     private func voters(_ cluster: TestCluster, at host: HostName) -> [HostName]? {
-        cluster.hosts[host]?.node?.configuration?.voters.map(\.host)
+        cluster.hosts[host]?.node?.value.configuration?.voters.map(\.host)
     }
 
     @Test("M18: A witness runs no job, even if the only server that is up is drained")
@@ -85,9 +85,9 @@ struct WitnessTests {
         cluster.crashMachine(self.witness)
         cluster.run(for: .seconds(20))
         cluster.join(self.d, through: self.b, replacing: self.witness)
-        #expect(cluster.hosts[self.d]?.node?.isWitness == true)
+        #expect(cluster.hosts[self.d]?.node?.value.isWitness == true)
         cluster.run(for: .seconds(10))
         #expect(self.voters(cluster, at: self.b) == [self.b, self.c, self.d])
-        #expect(cluster.hosts[self.b]?.node?.candidates.map(\.host) == [self.b, self.c])
+        #expect(cluster.hosts[self.b]?.node?.value.candidates.map(\.host) == [self.b, self.c])
     }
 }

@@ -58,10 +58,11 @@ struct MessageCountTests {
         let read = NodeRequest.readEntry(self.entry(0), within: nil)
         #expect(self.messages(of: read, in: &cluster) == ["b read", "a readResponse"])
         for register in [self.entry(0).register, self.entry(1).register] {
-            let chosen = try #require(cluster.hosts[self.a]?.node?.learner.value(of: register))
+            let chosen = try #require(
+                cluster.hosts[self.a]?.node?.value.learner.value(of: register))
             for host in TestCluster.names {
                 #expect(cluster.hosts[host]?.disk.registers[register] == chosen)
-                #expect(cluster.hosts[host]?.node?.learner.value(of: register) == chosen)
+                #expect(cluster.hosts[host]?.node?.value.learner.value(of: register) == chosen)
             }
         }
     }
@@ -112,11 +113,11 @@ struct MessageCountTests {
         let accepted = Accepted(ballot: Ballot(counter: 1, incarnation: 1), value: value)
         let messages = (0..<100).map { PeerMessage.chosen(self.entry($0).register, accepted) }
         for message in messages {
-            node.outbox.send(message, to: name("b"))
-            #expect(node.step(.timerFired, at: cluster.currentTime).isEmpty)
+            node.value.outbox.send(message, to: name("b"))
+            #expect(node.value.step(.timerFired, at: cluster.currentTime).isEmpty)
         }
         var envelopes: [Envelope] = []
-        for case .send(let envelope, _) in node.endTurn(at: cluster.currentTime) {
+        for case .send(let envelope, _) in node.value.endTurn(at: cluster.currentTime) {
             envelopes.append(try Envelope(bytes: envelope.bytes))
         }
         #expect(envelopes.count == expectedCount)

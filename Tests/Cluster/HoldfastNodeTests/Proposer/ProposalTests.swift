@@ -250,11 +250,11 @@ struct ProposalTests {
         let register = RegisterID.session(of: self.a)
         let nonce = Nonce(high: 3, low: 3)
         var node = try #require(cluster.hosts[self.a]?.node)
-        node.session = LocalSession(
-            settings: node.settings, acceptor: node.membership.acceptor, after: 0,
-            phase: .releasing(1, nonce), guardLink: node.session.guardLink)
-        node.submit(.identity, to: register, for: .background, within: .seconds(60))
-        node.submit(
+        node.value.session = LocalSession(
+            settings: node.value.settings, acceptor: node.value.membership.acceptor, after: 0,
+            phase: .releasing(1, nonce), guardLink: node.value.session.guardLink)
+        node.value.submit(.identity, to: register, for: .background, within: .seconds(60))
+        node.value.submit(
             .session(.close(epoch: 1, nonce: nonce, .byHolder)), to: register,
             for: .releaseSession(1, nonce), within: .seconds(1))
         cluster.hosts[self.a]?.node = node
@@ -262,11 +262,11 @@ struct ProposalTests {
         // After each timeout, the host proposes the release again.
         let isQueued = cluster.run(
             until: { [a] in
-                $0.hosts[a]?.node?.proposals.isQueued(.releaseSession(1, nonce), at: register)
+                $0.hosts[a]?.node?.value.proposals.isQueued(.releaseSession(1, nonce), at: register)
                     ?? false
             }, within: .seconds(1))
         #expect(isQueued)
-        #expect(cluster.hosts[self.a]?.node?.session.phase == .releasing(1, nonce))
+        #expect(cluster.hosts[self.a]?.node?.value.session.phase == .releasing(1, nonce))
     }
 
     @Test(

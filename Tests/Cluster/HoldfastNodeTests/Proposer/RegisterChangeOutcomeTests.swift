@@ -56,7 +56,7 @@ struct RegisterChangeOutcomeTests {
         let (job, c) = (self.primaryKey(self.b), name("c"))
         let declared = cluster.perform(.change(job, .declare(self.spec("true"))), at: self.b)
         #expect(self.isChosen(declared))
-        let learned = cluster.hosts[self.b]?.node?.learner.ballot(of: .key(job))
+        let learned = cluster.hosts[self.b]?.node?.value.learner.ballot(of: .key(job))
         let above = try #require(learned).counter
         let forward = PeerMessage.forward(
             attempt: 77, job,
@@ -95,7 +95,8 @@ struct RegisterChangeOutcomeTests {
         #expect(cluster.watermark(of: self.b, by: self.a) > before)
         let recorder = MessageRecorder()
         cluster.shouldDeliver = recorder.deliveringAll
-        let above = try #require(cluster.hosts[self.b]?.node?.learner.ballot(of: .key(job))).counter
+        let above = try #require(cluster.hosts[self.b]?.node?.value.learner.ballot(of: .key(job)))
+            .counter
         let start = PeerMessage.forward(
             attempt: 78, job,
             .start(request: Nonce(high: 7, low: 8), at: cluster.currentTime.wall),

@@ -16,7 +16,7 @@ struct AmnesiaTests {
         command: ["/bin/true"], restart: RestartPolicy(delay: .zero, maximumDelay: .zero))
 
     private func voteStatus(_ cluster: TestCluster, _ host: HostName) -> NodeStatus.VotingState? {
-        cluster.hosts[host]?.node?.status(at: cluster.currentTime).votingState
+        cluster.hosts[host]?.node?.value.status(at: cluster.currentTime).votingState
     }
 
     /// Returns the recorded messages from `host` that only a voter may send.
@@ -107,7 +107,7 @@ struct AmnesiaTests {
         }
         let attempt = try #require(attempts.last)
         let disks = cluster.hosts.mapValues(\.disk.acceptor)
-        let configuration = try #require(cluster.hosts[self.a]?.node?.configuration)
+        let configuration = try unwrap(cluster.hosts[self.a]?.node?.value.configuration)
         for (receiver, shouldVote) in [(disks[self.b], false), (disks[self.a], true)] {
             for other in [self.b, self.c] {
                 let envelope = Envelope(
@@ -272,7 +272,7 @@ struct AmnesiaTests {
     func runningVoterDetectsRollback() throws {
         var cluster = try TestCluster.serving()
         let commitNumber = try #require(cluster.hosts[self.a]?.disk.commitNumber)
-        let configuration = try #require(cluster.hosts[self.a]?.node?.configuration)
+        let configuration = try unwrap(cluster.hosts[self.a]?.node?.value.configuration)
         let envelope = Envelope(
             cluster: configuration.cluster, version: configuration.version,
             acceptor: try #require(cluster.hosts[self.b]?.disk.acceptor), commitNumber: 1,
@@ -300,7 +300,7 @@ struct AmnesiaTests {
         _ = cluster.submit(.change(key("k"), .declare(Self.spec)), at: self.b)
         cluster.run(for: .seconds(1))
         let node = try #require(cluster.hosts[self.a]?.node)
-        #expect(node.acceptor.newestWrite > commitNumber)
+        #expect(node.value.acceptor.newestWrite > commitNumber)
         let sent = recorder.envelopes.filter { $0.from == self.a }
         #expect(sent.count > 3)
         #expect(sent.allSatisfy { $0.envelope.commitNumber <= commitNumber })

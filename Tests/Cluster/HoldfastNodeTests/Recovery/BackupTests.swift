@@ -154,14 +154,14 @@ struct BackupTests {
     func unreadSnapshotDoesNotBlockReconfiguration() throws {
         var cluster = try self.populatedCluster()
         let (reader, voter) = (self.hosts[0], self.hosts[1])
-        let current = try #require(cluster.hosts[voter]?.node?.configuration)
+        let current = try unwrap(cluster.hosts[voter]?.node?.value.configuration)
         let next = current.next(
             voters: current.voters, desiredVoterCount: current.desiredVoterCount)
         cluster.shouldDeliver = { _, _, _ in false }
         cluster.inject(.snapshot(.create(attempt: 1)), from: reader, to: voter)
         cluster.inject(.configuration(next), from: reader, to: voter)
         cluster.run(for: .milliseconds(20))
-        #expect(cluster.hosts[voter]?.node?.configuration == next)
+        #expect(cluster.hosts[voter]?.node?.value.configuration == next)
     }
 
     @Test("A backup succeeds with one of three voters down, and fails with two down")

@@ -29,7 +29,7 @@ struct ReplicaTests {
     }
 
     private func status(_ cluster: TestCluster, _ host: HostName) -> NodeStatus? {
-        cluster.hosts[host]?.node?.status(at: cluster.currentTime)
+        cluster.hosts[host]?.node?.value.status(at: cluster.currentTime)
     }
 
     private func crashAndWait(_ hosts: [HostName], _ cluster: inout TestCluster) {
@@ -201,7 +201,7 @@ struct ReplicaTests {
         start.run(for: .seconds(1))
         start.join(self.c, through: self.a)
         let conditions: [(TestCluster) -> Bool] = [
-            { $0.hosts[self.b]?.node?.acceptor.hasStaleRows == true },
+            { $0.hosts[self.b]?.node?.value.acceptor.hasStaleRows == true },
             { $0.voterNames(at: self.a) == "abc" },
         ]
         for condition in conditions {
@@ -308,9 +308,11 @@ struct ReplicaTests {
             #expect(
                 self.recoveryRejection(on: self.c, without: lost, &cluster) == .hostIsAlive(self.d))
         }
-        let health = try #require(cluster.hosts[self.c]?.node?.health(at: cluster.currentTime))
+        let health = try unwrap(
+            cluster.hosts[self.c]?.node?.value.health(at: cluster.currentTime))
         #expect(health.isRejectedByPeers && health.foreignHosts.isEmpty)
-        #expect(cluster.hosts[self.d]?.node?.health(at: cluster.currentTime).isRemoved == false)
+        #expect(
+            cluster.hosts[self.d]?.node?.value.health(at: cluster.currentTime).isRemoved == false)
     }
 
     @Test("R7: Recovery is rejected if the clock is behind the data", arguments: [2, 3])
@@ -330,7 +332,9 @@ struct ReplicaTests {
         cluster.start(self.b)
         cluster.run(for: .seconds(6))
         var copy = try #require(cluster.hosts[self.b]?.node)
-        #expect(throws: RecoveryCounterBase.ClockError.self) { try copy.adoptCopy(above: nil) }
+        #expect(throws: RecoveryCounterBase.ClockError.self) {
+            try copy.value.adoptCopy(above: nil)
+        }
         guard
             case .wrongClock(.beforeBackup) = self.recoveryRejection(
                 on: self.b, without: lost, &cluster)

@@ -20,7 +20,7 @@ struct VMCloneTests {
         cluster.start()
         let isServing = cluster.run(
             until: { cluster in
-                cluster.hosts.values.allSatisfy { $0.node?.localSessionID != nil }
+                cluster.hosts.values.allSatisfy { $0.node?.value.localSessionID != nil }
             }, within: .seconds(10))
         try #require(isServing)
         return cluster
@@ -34,22 +34,23 @@ struct VMCloneTests {
     func clonedAgentHalts() throws {
         let cluster = try self.serving()
         var node = try #require(cluster.hosts[self.a]?.node)
-        let effects = node.receive(.machineCloned, at: cluster.currentTime)
+        let effects = node.value.receive(.machineCloned, at: cluster.currentTime)
         guard case .write([.cloned], let number)? = effects.first, effects.count == 1 else {
             Issue.record("\(effects)")
             return
         }
         var later = cluster.currentTime
         later.clocks = later.clocks.advanced(by: .seconds(60))
-        #expect(node.nextWakeUp(after: later) == nil)
+        #expect(node.value.nextWakeUp(after: later) == nil)
         for event in [
             NodeEvent.timerFired, .guardLost(isDead: true), .deadGuardProcessesExited,
             .persisted(through: number - 1),
             .guardReported(.retired(epoch: 1)), .diskStalled(true),
         ] {
-            #expect(node.receive(event, at: later).isEmpty)
+            #expect(node.value.receive(event, at: later).isEmpty)
         }
-        #expect(node.receive(.persisted(through: number), at: later) == [.halt(.clonedMachine)])
+        #expect(
+            node.value.receive(.persisted(through: number), at: later) == [.halt(.clonedMachine)])
         #expect(FatalNodeError.clonedMachine.exitStatus == .configuration)
     }
 

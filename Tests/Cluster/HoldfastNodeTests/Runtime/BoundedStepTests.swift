@@ -76,8 +76,8 @@ struct BoundedStepTests {
         let haveLearned = cluster.run(
             until: { cluster in
                 names.allSatisfy {
-                    cluster.hosts[$0]?.node?.cache.entries.count == Self.keyCount
-                        && cluster.hosts[$0]?.node?.cache.keys.count == Self.keyCount
+                    cluster.hosts[$0]?.node?.value.cache.entries.count == Self.keyCount
+                        && cluster.hosts[$0]?.node?.value.cache.keys.count == Self.keyCount
                         && cluster.isServing($0)
                 }
             }, within: .seconds(4))
@@ -125,7 +125,7 @@ struct BoundedStepTests {
         let b = name("b")
         var cluster = try self.withObsoleteRows()
         // Host b learns that it is a voter without having prefetched any rows.
-        let old = try #require(cluster.hosts[self.a]?.node?.configuration)
+        let old = try unwrap(cluster.hosts[self.a]?.node?.value.configuration)
         let voterSlot = ClusterConfiguration.Voter(
             host: b, acceptor: try #require(cluster.hosts[b]?.disk.acceptor))
         let next = old.next(voters: [voterSlot], desiredVoterCount: 1)
@@ -133,12 +133,14 @@ struct BoundedStepTests {
             if case .replica = envelope.message { false } else { true }
         }
         cluster.start(b)
-        cluster.hosts[self.a]?.node?.seal(for: next)
+        cluster.hosts[self.a]?.node?.value.seal(for: next)
         let didActivate = cluster.run(
-            until: { $0.hosts[b]?.node?.acceptor.activeConfiguration.version == next.version },
+            until: {
+                $0.hosts[b]?.node?.value.acceptor.activeConfiguration.version == next.version
+            },
             within: .seconds(5))
         try #require(didActivate)
-        #expect(cluster.hosts[b]?.node?.acceptor.hasStaleRows == false)
+        #expect(cluster.hosts[b]?.node?.value.acceptor.hasStaleRows == false)
         cluster.run(for: .seconds(1))
         #expect(self.obsoleteRowCount(cluster) == 0 && cluster.maxDroppedPerWrite < Self.workLimit)
         #expect(cluster.value(of: "kept", at: b) == "1")
@@ -151,14 +153,14 @@ struct BoundedStepTests {
         let tombstone = Accepted(
             ballot: Ballot(counter: 1, incarnation: 1), value: EntryRecord().bytes)
         for index in 0..<Self.keyCount {
-            _ = node.learner.learn(
+            _ = node.value.learner.learn(
                 Self.entry(index).register, tombstone, at: cluster.currentTime.clocks)
         }
-        let old = try #require(node.configuration)
-        node.seal(for: old.next(voters: old.voters, desiredVoterCount: old.desiredVoterCount))
+        let old = try unwrap(node.value.configuration)
+        node.value.seal(for: old.next(voters: old.voters, desiredVoterCount: old.desiredVoterCount))
         cluster.hosts[self.a]?.node = node
         cluster.run(for: .seconds(2))
-        #expect(cluster.hosts[self.a]?.node?.learner.tombstones.count == 0)
+        #expect(cluster.hosts[self.a]?.node?.value.learner.tombstones.count == 0)
         #expect((1..<Self.workLimit).contains(cluster.maxEvictedPerEffect))
     }
 
@@ -178,11 +180,11 @@ struct BoundedStepTests {
         }
         for (register, value) in values {
             let accepted = Accepted(ballot: Ballot(counter: 1, incarnation: 1), value: value)
-            _ = node.learner.learn(register, accepted, at: node.now.clocks)
+            _ = node.value.learner.learn(register, accepted, at: node.value.now.clocks)
         }
         let buckets = (Learner.commonBuckets.upperBound..<Learner.bucketCount).map { UInt8($0) }
         let listed = (0..<3).flatMap { _ in
-            node.inventory(of: buckets, for: session.host, including: [], isResponse: false)
+            node.value.inventory(of: buckets, for: session.host, including: [], isResponse: false)
         }
         #expect(listed.map(\.register).sorted() == values.keys.sorted())
     }
@@ -209,7 +211,7 @@ struct BoundedStepTests {
         let a = self.a
         let areGone = cluster.run(
             until: { cluster in
-                cluster.hosts[a]?.node?.cache.entries.allSatisfy {
+                cluster.hosts[a]?.node?.value.cache.entries.allSatisfy {
                     $0.value.record.value == nil
                 } ?? false
             }, within: .seconds(60))
@@ -266,8 +268,8 @@ struct BoundedStepTests {
             #expect((refusal == nil) == (index < 30))
         }
         let node = try #require(cluster.hosts[self.a]?.node)
-        #expect(node.proposals.states.count <= 11)
-        #expect(node.proposals.attempts.count <= 22)
+        #expect(node.value.proposals.states.count <= 11)
+        #expect(node.value.proposals.attempts.count <= 22)
     }
 
     @Test("A register that was idle keeps a change that waits for its ballot")
@@ -281,10 +283,10 @@ struct BoundedStepTests {
             let put = EntryPut(value: [1], at: Self.time)
             _ = cluster.perform(.changeEntry(Self.entry(index), .put(put), within: nil), at: self.a)
             guard index == 0 else { continue }
-            cluster.hosts[self.a]?.node?.enqueue(
+            cluster.hosts[self.a]?.node?.value.enqueue(
                 .rewrite, to: register, for: .background, within: .seconds(5))
         }
-        #expect(cluster.hosts[self.a]?.node?.proposals.states[register]?.queue.count == 1)
+        #expect(cluster.hosts[self.a]?.node?.value.proposals.states[register]?.queue.count == 1)
     }
 
     @Test("P2: No ballot is reused after a register's proposer state is evicted")
@@ -331,12 +333,12 @@ struct BoundedStepTests {
         let spec = JobSpec(command: ["/bin/true"], schedule: JobSchedule(.cron(["0 0 1 1 *"])))
         _ = cluster.perform(.change(key("s"), .declare(spec)), at: self.a)
         cluster.run(for: .seconds(5))
-        let before = try #require(cluster.hosts[self.a]?.node?.clock.changeCount)
+        let before = try #require(cluster.hosts[self.a]?.node?.value.clock.changeCount)
         cluster.latency = { _, to in to == name("a") ? .milliseconds(800) : .milliseconds(1) }
         cluster.run(for: .seconds(1.5))
         cluster.latency = { _, _ in .milliseconds(1) }
         cluster.run(for: .seconds(5))
-        #expect(cluster.hosts[self.a]?.node?.clock.changeCount == before)
+        #expect(cluster.hosts[self.a]?.node?.value.clock.changeCount == before)
     }
 
     // MARK: Lost writes (D2, D4)
@@ -368,7 +370,7 @@ struct BoundedStepTests {
             evidenceFile: "/data/store.mark")
         cluster.start(self.c)
         cluster.run(for: .seconds(2))
-        let vote = cluster.hosts[self.c]?.node?.status(at: cluster.currentTime).votingState
+        let vote = cluster.hosts[self.c]?.node?.value.status(at: cluster.currentTime).votingState
         #expect(
             vote
                 == .amnesic(

@@ -88,12 +88,12 @@ struct ClusterLimitTests {
         cluster.run(for: .seconds(10))
         try self.restart(&cluster, Self.addFormerHosts)
         var node = try #require(cluster.hosts[self.a]?.node)
-        let stored = try #require(node.acceptor.read(.session(of: lost)).accepted)
+        let stored = try #require(node.value.acceptor.read(.session(of: lost)).accepted)
         let closed = try SessionRecord(bytes: stored.value)
         let heartbeat = VoterLeaseTracker.Heartbeat(
             epoch: closed.epoch, nonce: closed.nonce, agentNumber: 1, sequence: 1,
             leaseDuration: .seconds(6))
-        let response = node.sessionVoter.receive(
+        let response = node.value.sessionVoter.receive(
             heartbeat, of: lost, at: cluster.currentTime.clocks)
         #expect(response == .refused(closed))
     }
@@ -103,7 +103,7 @@ struct ClusterLimitTests {
     @Test("The 1,024th host can join, and the next one only after a removal")
     func enforcesHostLimit() throws {
         var cluster = try TestCluster.serving()
-        let present = try #require(cluster.hosts[self.a]?.node?.members)
+        let present = try unwrap(cluster.hosts[self.a]?.node?.value.members)
         let members = present + (present.count..<Limits.hostCount - 1).map(Self.longestMember)
         try self.restart(&cluster) { $0.members = Member.bytes(of: members) }
         cluster.run(for: .seconds(1))
@@ -131,17 +131,18 @@ struct ClusterLimitTests {
         var cluster = try TestCluster.serving()
         let node = try #require(cluster.hosts[self.a]?.node)
         let others = (0..<5).map(Self.longestMember)
-        var configuration = try #require(node.configuration)
+        var configuration = try unwrap(node.value.configuration)
         configuration.version += 5
         configuration.voters = others.prefix(3).map { .init(host: $0.host, acceptor: $0.acceptor) }
-        let members = others + node.members.filter { $0.host == self.a }
+        let members = others + node.value.members.filter { $0.host == self.a }
         _ = cluster.perform(
             .join(.init(configuration: configuration, members: members)), at: self.a)
         cluster.run(for: .milliseconds(100))
         for _ in 0..<2 {
             let node = try #require(cluster.hosts[self.a]?.node)
-            #expect(node.hosts == node.members.map(\.host))
-            #expect(others.allSatisfy { node.membership.acceptor(of: $0.host) == $0.acceptor })
+            #expect(node.value.hosts == node.value.members.map(\.host))
+            #expect(
+                others.allSatisfy { node.value.membership.acceptor(of: $0.host) == $0.acceptor })
             try self.restart(&cluster) { _ in }
         }
     }
@@ -203,7 +204,7 @@ struct ClusterLimitTests {
                 ballot: Ballot(counter: 1, incarnation: 1))
             return batcher.add(PendingChange(change), isClosed: { _ in false })
         }
-        let voterSlot = try #require(cluster.hosts[self.a]?.node?.localVoter)
+        let voterSlot = try unwrap(cluster.hosts[self.a]?.node?.value.localVoter)
         let next = ClusterConfiguration.initial(
             name: long, founder: voterSlot, leaseDuration: .seconds(6))
         let successor = RegisterID(bucket: RegisterID.configurationBucket, key: "next")
@@ -352,7 +353,7 @@ struct ClusterLimitTests {
     func stateTransferPagesAreDecodable(count: Int, nameBytes: Int, lastBytes: Int) throws {
         var cluster = try TestCluster.serving()
         var node = try #require(cluster.hosts[self.a]?.node)
-        let since = node.acceptor.newestWrite
+        let since = node.value.acceptor.newestWrite
         let rows = (1...count).map { number in
             RegisterRow(
                 register: RegisterID(
@@ -362,11 +363,11 @@ struct ClusterLimitTests {
                     ballot: Ballot(counter: 1, incarnation: 1),
                     value: Array(repeating: 0, count: number == count ? lastBytes : 1)))
         }
-        let copied = node.acceptor.storePrefetched(rows)
+        let copied = node.value.acceptor.storePrefetched(rows)
         let (writes, number) = try #require(copied)
-        node.write(writes, number: number)
-        node.handleTransferRequest(
-            1, incarnation: node.settings.incarnation, since: since, after: nil,
+        node.value.write(writes, number: number)
+        node.value.handleTransferRequest(
+            1, incarnation: node.value.settings.incarnation, since: since, after: nil,
             from: name("b"))
         cluster.hosts[self.a]?.node = node
         var pages: [PeerMessage] = []
@@ -394,13 +395,13 @@ struct ClusterLimitTests {
             } else {
                 record.bindings.host = SessionID(host: worker, epoch: 1)
             }
-            _ = node.learner.learn(
+            _ = node.value.learner.learn(
                 register, Accepted(ballot: ballot, value: record.bytes),
                 at: cluster.currentTime.clocks)
         }
         listed.append(RegisterBallot(register: .key(key("unknown")), ballot: ballot))
         let buckets = (Learner.commonBuckets.upperBound..<Learner.bucketCount).map { UInt8($0) }
-        node.handleInventory(buckets, listed, isResponse: false, from: worker)
+        node.value.handleInventory(buckets, listed, isResponse: false, from: worker)
         cluster.hosts[self.a]?.node = node
         var responses: [PeerMessage] = []
         cluster.shouldDeliver = { envelope, _, receiver in

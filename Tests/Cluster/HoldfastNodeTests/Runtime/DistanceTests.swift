@@ -15,7 +15,9 @@ struct DistanceTests {
     private func status(_ cluster: TestCluster, of peer: HostName, on host: HostName) -> NodeStatus
         .Peer?
     {
-        cluster.hosts[host]?.node?.status(at: cluster.currentTime).peers.first { $0.host == peer }
+        cluster.hosts[host]?.node?.value.status(at: cluster.currentTime).peers.first {
+            $0.host == peer
+        }
     }
 
     @Test("The round trip follows the distance in both directions (P14)")
@@ -80,9 +82,9 @@ struct DistanceTests {
         #expect(cluster.runners(of: key("web")).isEmpty)
         // The two hosts do not repair each other's write-backs forever.
         cluster.run(for: .seconds(5))
-        let ballot = cluster.hosts[self.c]?.node?.cache.keys[key("web")]?.ballot
+        let ballot = cluster.hosts[self.c]?.node?.value.cache.keys[key("web")]?.ballot
         cluster.run(for: .seconds(10))
-        #expect(cluster.hosts[self.c]?.node?.cache.keys[key("web")]?.ballot == ballot)
+        #expect(cluster.hosts[self.c]?.node?.value.cache.keys[key("web")]?.ballot == ballot)
         cluster.crashMachine(self.b)
         cluster.run(for: .seconds(3))
         #expect(self.status(cluster, of: self.b, on: self.a)?.reachedBy == nil)
@@ -98,7 +100,7 @@ struct DistanceTests {
             cluster.run(for: .seconds(5))
         }
         func voters() -> [HostName]? {
-            cluster.hosts[self.c]?.node?.configuration?.voters.map(\.host)
+            cluster.hosts[self.c]?.node?.value.configuration?.voters.map(\.host)
         }
         cluster.run(for: .seconds(5))
         #expect(voters() == [self.a, self.c, name("d")])
@@ -113,7 +115,7 @@ struct DistanceTests {
         cluster.clockSkewMilliseconds[self.b] = -3_600_000
         cluster.run(for: .seconds(3))
         for host in [self.a, self.b] {
-            let health = cluster.hosts[host]?.node?.health(
+            let health = cluster.hosts[host]?.node?.value.health(
                 .warnings, at: cluster.currentTime(of: host))
             #expect(
                 health?.warnings.first?.hasPrefix("the clock of b is 1h behind the cluster time")

@@ -198,7 +198,8 @@ private struct NodeFuzzer {
 
     /// Returns an arbitrary successor of the configuration of `host`, or a recovery from it.
     private mutating func configuration(after host: HostName) -> ClusterConfiguration {
-        let current = self.cluster.hosts[host]?.node?.configuration ?? EncodingSamples.configuration
+        let current =
+            self.cluster.hosts[host]?.node?.value.configuration ?? EncodingSamples.configuration
         let all = Self.hosts.compactMap { host in
             self.cluster.hosts[host].map {
                 ClusterConfiguration.Voter(host: host, acceptor: $0.disk.acceptor)

@@ -11,7 +11,7 @@ struct IdleNodeTests {
     func timersShareWakeUps() throws {
         var cluster = try TestCluster.joined([name("a"), name("b"), name("c")])
         cluster.run(for: .seconds(10))
-        let timers = try #require(cluster.hosts[name("a")]?.node?.outbox.timers)
+        let timers = try #require(cluster.hosts[name("a")]?.node?.value.outbox.timers)
         let heartbeat = try #require(timers.dueNanoseconds(.heartbeat))
         #expect(timers.dueNanoseconds(.livenessCheck) == heartbeat)
         #expect(timers.dueNanoseconds(.reconcileVoters) == heartbeat)
@@ -25,8 +25,8 @@ struct IdleNodeTests {
         cluster.run(for: .seconds(2))
         let node = try #require(cluster.hosts[name("b")]?.node)
         let entry = EntryID(key: key("color"))
-        let stored = try #require(node.acceptor.read(entry.register).accepted?.value)
-        let cached = try #require(node.learner.entries[entry]?.record.bytes)
+        let stored = try #require(node.value.acceptor.read(entry.register).accepted?.value)
+        let cached = try #require(node.value.learner.entries[entry]?.record.bytes)
         stored.withUnsafeBytes { stored in
             cached.withUnsafeBytes { #expect($0.baseAddress == stored.baseAddress) }
         }

@@ -38,7 +38,7 @@ extension TestCluster {
 
     /// Returns the names of the voters in the configuration of `host`, concatenated as in "abc".
     func voterNames(at host: HostName) -> String {
-        (self.hosts[host]?.node?.configuration?.voters ?? []).map(\.host.text).joined()
+        (self.hosts[host]?.node?.value.configuration?.voters ?? []).map(\.host.text).joined()
     }
 
     /// Stores `value` under `name`, or deletes the entry if `value` is `nil`.
@@ -92,7 +92,7 @@ extension TestCluster {
         let isFormed = cluster.run(
             until: { cluster in
                 names.allSatisfy(cluster.isServing)
-                    && cluster.hosts[names[4]]?.node?.configuration?.voters.count == 3
+                    && cluster.hosts[names[4]]?.node?.value.configuration?.voters.count == 3
             }, within: .seconds(20))
         try #require(isFormed)
         cluster.run(for: .seconds(5))

@@ -5,6 +5,7 @@ import HoldfastGuardCore
 import HoldfastPaxos
 import HoldfastRecords
 import HoldfastSessions
+import HoldfastSimulation
 import MemoryStore
 import Testing
 
@@ -25,24 +26,7 @@ struct TestCluster {
         ///
         /// Pending events for an earlier incarnation are dropped.
         var incarnation: UInt64 = 1
-        fileprivate var storage = NodeStorage(nil)
-
-        var node: Node? {
-            get { self.storage.node }
-            _modify {
-                if !isKnownUniquelyReferenced(&self.storage) {
-                    self.storage = NodeStorage(self.storage.node)
-                }
-                yield &self.storage.node
-            }
-        }
-    }
-
-    /// Keeps a node on the heap, because unoptimized code copies the whole host for each lookup.
-    fileprivate final class NodeStorage {
-        var node: Node?
-
-        init(_ node: Node?) { self.node = node }
+        var node: NodeBox?
     }
 
     private enum Action {
@@ -188,7 +172,7 @@ struct TestCluster {
         for host in joining.dropFirst() { self.join(host, through: first) }
         let isFormed = self.run(
             until: { cluster in
-                joining.allSatisfy { cluster.hosts[$0]?.node?.mayVote == true }
+                joining.allSatisfy { cluster.hosts[$0]?.node?.value.mayVote == true }
             }, within: .seconds(30))
         #expect(isFormed, "the hosts did not form a cluster")
     }
@@ -231,10 +215,11 @@ struct TestCluster {
         settings.lockQuota = self.lockQuota
         settings.tombstoneGCThreshold = self.tombstoneThreshold
         settings.tombstoneGCInterval = self.tombstoneGCInterval
-        state.node = Node(
-            settings: settings, durable: state.disk,
-            randomness: SeededRandom(seed: state.incarnation &* 31 &+ StableHash.of(host.text)),
-            now: self.currentTime(of: host))
+        state.node = NodeBox(
+            Node(
+                settings: settings, durable: state.disk,
+                randomness: SeededRandom(seed: state.incarnation &* 31 &+ StableHash.of(host.text)),
+                now: self.currentTime(of: host)))
         let reports = state.guardProcess?.hello() ?? []
         self.hosts[host] = state
         self.deliver(.started, to: host, after: self.startDelay)
@@ -340,7 +325,7 @@ struct TestCluster {
         _ message: PeerMessage, from other: HostName, to host: HostName, seen: UInt64? = nil,
         cluster: ClusterID? = nil
     ) {
-        guard let configuration = self.hosts[host]?.node?.configuration,
+        guard let configuration = self.hosts[host]?.node?.value.configuration,
             let acceptor = self.hosts[other]?.disk.acceptor
         else { return }
         let envelope = Envelope(
@@ -353,7 +338,8 @@ struct TestCluster {
     /// Returns the highest commit number that `other` has seen from the disk of `host` (D4).
     func watermark(of host: HostName, by other: HostName) -> UInt64 {
         guard let node = self.hosts[other]?.node else { return 0 }
-        return node.directory(of: host).map { node.rollbackDetector.watermark(of: $0) } ?? 0
+        return node.value.directory(of: host).map { node.value.rollbackDetector.watermark(of: $0) }
+            ?? 0
     }
 
     /// Returns a three-host cluster in which every host has an open session.
@@ -388,12 +374,12 @@ struct TestCluster {
     }
 
     func isServing(_ host: HostName) -> Bool {
-        self.hosts[host]?.node?.mayLaunch ?? false
+        self.hosts[host]?.node?.value.mayLaunch ?? false
     }
 
     /// Returns the chosen record of `key` in the cache of `host`.
     func cachedRecord(_ key: Key, on host: HostName) -> KeyRecord? {
-        self.hosts[host]?.node?.cache.keys[key]?.record
+        self.hosts[host]?.node?.value.cache.keys[key]?.record
     }
 
     // MARK: Time
@@ -418,7 +404,7 @@ struct TestCluster {
         let time = self.currentTime
         var due = self.queue.map(\.dueNanoseconds).min() ?? .max
         for host in self.hostNames {
-            guard let wait = self.hosts[host]?.node?.nextWakeUp(after: time) else { continue }
+            guard let wait = self.hosts[host]?.node?.value.nextWakeUp(after: time) else { continue }
             due = min(due, self.nowNanoseconds + wait.wholeNanoseconds)
         }
         guard due <= end else {
@@ -480,7 +466,7 @@ struct TestCluster {
 
     private mutating func step(_ host: HostName, _ event: NodeEvent) {
         let time = self.currentTime(of: host)
-        guard let (effects, visits) = self.hosts[host]?.node?.countVisits(of: event, at: time)
+        guard let (effects, visits) = self.hosts[host]?.node?.value.countVisits(of: event, at: time)
         else { return }
         self.maxExaminedPerStep = max(self.maxExaminedPerStep, visits)
         self.maxEffectsPerStep = max(self.maxEffectsPerStep, effects.count)
@@ -675,4 +661,10 @@ extension TestCluster {
             }
         }
     }
+}
+
+/// Acts like `#require`, whose expansion would copy the node of which a property is read.
+func unwrap<Value>(_ value: Value?, at location: SourceLocation = #_sourceLocation) throws -> Value
+{
+    try #require(value, sourceLocation: location)
 }

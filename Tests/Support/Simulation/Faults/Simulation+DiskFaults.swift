@@ -55,8 +55,8 @@ extension Simulation {
             else { return false }
             return stored.version == self.store.head?.version
                 || !self.hosts.contains {
-                    $0.node?.isVoter == true
-                        && $0.node?.configurationVersion != self.store.head?.version
+                    $0.node?.value.isVoter == true
+                        && $0.node?.value.configurationVersion != self.store.head?.version
                 }
         }
         // A host asks the voters in its stored configuration, and earlier voters may have no
@@ -264,7 +264,7 @@ extension Simulation {
         for host in self.originalHosts where host.diskFaults.hasAmnesia && host.diskFaults.isUsable
         {
             let now = host.clock.read(at: self.now)
-            if case .amnesic = host.node?.status(at: now).votingState { continue }
+            if case .amnesic = host.node?.value.status(at: now).votingState { continue }
             self.checker.fail(.liveness, "\(host.name) has not detected its lost writes")
         }
     }

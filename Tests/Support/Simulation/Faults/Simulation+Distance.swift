@@ -145,7 +145,7 @@ extension Simulation {
 
     private mutating func checkLeases() {
         for host in self.hosts {
-            guard let status = host.node?.status(at: host.clock.read(at: self.now)) else {
+            guard let status = host.node?.value.status(at: host.clock.read(at: self.now)) else {
                 continue
             }
             if case .serving(_, remaining: .some) = status.session, !status.isFenced { continue }
@@ -160,7 +160,7 @@ extension Simulation {
         let ballots = self.distance.chosenBallots.removeFirst()
         for host in self.hosts where self.chosenConfiguration?.voter(host.name) != nil {
             for case (let key, let chosen?) in zip(self.keys, ballots)
-            where host.node?.cache.keys[key].map({ $0.ballot < chosen }) ?? true {
+            where host.node?.value.cache.keys[key].map({ $0.ballot < chosen }) ?? true {
                 self.checker.fail(
                     .changesArrive, "\(host.name) has not learned \(key) at \(chosen)")
             }

@@ -151,7 +151,7 @@ extension Simulation {
     /// Returns the cluster's lease duration and its quarantine, as a host knows them.
     package func leaseAndQuarantine(on host: Int) -> [Duration] {
         let now = self.hosts[host].clock.read(at: self.now)
-        let configuration = self.hosts[host].node?.status(at: now).configuration
+        let configuration = self.hosts[host].node?.value.status(at: now).configuration
         return configuration.map { [$0.leaseDuration, $0.longestLeaseDuration] } ?? []
     }
 

@@ -44,7 +44,7 @@ extension Simulation {
         for host in self.hosts {
             // An agent that has just started has yet to ask for the other clocks.
             guard self.wrongClock.restarts[host.index].map({ self.now - $0 > .seconds(4) }) ?? true,
-                let local = host.node?.clusterTime(at: host.clock.read(at: self.now))
+                let local = host.node?.value.clusterTime(at: host.clock.read(at: self.now))
             else { continue }
             let error = local.milliseconds - time.milliseconds
             guard abs(error) > Self.timeToleranceMilliseconds else { continue }

@@ -14,7 +14,7 @@ struct SimulatedHost: Sendable {
     var interface = SimulatedInterface()
 
     /// The agent's state machine, or `nil` if the agent is not running.
-    var node: Node?
+    var node: NodeBox?
     /// A counter that changes with every start and exit of the agent.
     var agentIncarnation: UInt64 = 0
     var hungUntil: VirtualTime?

@@ -33,9 +33,10 @@ extension Simulation {
         let now = self.hosts[host].clock.read(at: self.now)
         var durable = self.hosts[host].disk.durable
         if self.isOlder(host) { durable = self.laterRelease?.extend(durable) ?? durable }
-        self.hosts[host].node = Node(
-            settings: settings, durable: durable, randomness: randomness,
-            now: now)
+        self.hosts[host].node = NodeBox(
+            Node(
+                settings: settings, durable: durable, randomness: randomness,
+                now: now))
         self.startControllers(host, at: now)
         self.log(host, "agent", "starts")
         self.deliverToAgent(host, .started)
@@ -119,7 +120,7 @@ extension Simulation {
         self.recordHeartbeats(in: event, at: host)
         var effective = self.substituteIfCloned(event, host)
         if self.isOlder(host) { effective = self.laterRelease?.extend(effective) ?? effective }
-        let effects = self.hosts[host].node?.step(effective, at: now) ?? []
+        let effects = self.hosts[host].node?.value.step(effective, at: now) ?? []
         let incarnation = self.hosts[host].agentIncarnation
         self.hosts[host].isExecutingEffects = true
         for effect in effects where self.hosts[host].agentIncarnation == incarnation {
@@ -153,11 +154,13 @@ extension Simulation {
 
     private mutating func endTurn(_ host: Int) {
         let now = self.hosts[host].clock.read(at: self.now)
-        for effect in self.hosts[host].node?.endTurn(at: now) ?? [] { self.execute(effect, host) }
+        for effect in self.hosts[host].node?.value.endTurn(at: now) ?? [] {
+            self.execute(effect, host)
+        }
     }
 
     mutating func scheduleWake(_ host: Int, _ now: EventTime, notBefore delay: Duration = .zero) {
-        guard let duration = self.hosts[host].node?.nextWakeUp(after: now) else { return }
+        guard let duration = self.hosts[host].node?.value.nextWakeUp(after: now) else { return }
         let due = self.now + self.hosts[host].clock.realDuration(of: max(duration, delay))
         if let planned = self.hosts[host].wakesAt, planned == due { return }
         self.hosts[host].wakesAt = due

@@ -552,7 +552,7 @@ extension Simulation {
     }
 
     private func knowsChange(_ host: Int, missingFrom state: MemoryStore) -> Bool {
-        guard let cache = self.hosts[host].node?.cache else { return false }
+        guard let cache = self.hosts[host].node?.value.cache else { return false }
         func ballot(of register: RegisterID, in store: MemoryStore) -> Ballot? {
             store[register.storeKey].flatMap {
                 try? RegisterRow(StoreRow(key: register.storeKey, value: $0)).accepted.ballot

@@ -48,7 +48,8 @@ extension Simulation {
 
     private func isHealthy(_ host: Int, under configuration: ClusterConfiguration) -> Bool {
         let now = self.hosts[host].clock.read(at: self.now)
-        guard self.isMember(self.hosts[host]), let status = self.hosts[host].node?.status(at: now),
+        guard self.isMember(self.hosts[host]),
+            let status = self.hosts[host].node?.value.status(at: now),
             case .serving = status.session
         else { return false }
         return status.votingState == .voting && status.configuration == configuration

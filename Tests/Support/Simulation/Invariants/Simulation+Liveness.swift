@@ -135,7 +135,7 @@ extension Simulation {
         guard let newest = self.checker.registers[.key(key)]?.newest,
             let record = try? KeyRecord(bytes: newest.value), !record.isEmpty
         else { return true }
-        let cached = self.hosts[host].node?.cache.keys[key]
+        let cached = self.hosts[host].node?.value.cache.keys[key]
         // The record of a job that is scheduled or fails everywhere changes constantly, so the
         // newest one may still be in flight.
         return record.isScheduled || !self.canConverge(key)
@@ -167,10 +167,12 @@ extension Simulation {
     }
 
     /// Returns the number of keys in a host's cache.
-    package func knownKeyCount(of host: Int) -> Int { self.hosts[host].node?.cache.keys.count ?? 0 }
+    package func knownKeyCount(of host: Int) -> Int {
+        self.hosts[host].node?.value.cache.keys.count ?? 0
+    }
 
     /// Returns the number of records that a host's node has visited since it started.
-    package func visitCount(of host: Int) -> Int { self.hosts[host].node?.visitCount ?? 0 }
+    package func visitCount(of host: Int) -> Int { self.hosts[host].node?.value.visitCount ?? 0 }
 
     /// Returns the newest chosen record of a host's session.
     package func chosenSession(of host: Int) -> SessionRecord? {

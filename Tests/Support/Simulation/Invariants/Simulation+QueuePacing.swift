@@ -20,7 +20,9 @@ extension Simulation {
         for queue in self.workload.queues
         where self.workload.hasPauses && !self.settings.hasControllers {
             let views =
-                self.hosts.compactMap(\.node).map { $0.cache.keys[queue.key]?.record.queuePause }
+                self.hosts.compactMap(\.node).map {
+                    $0.value.cache.keys[queue.key]?.record.queuePause
+                }
                 + self.workload.agents.values.filter(\.isRival).map {
                     $0.keys[queue.key]?.queuePause
                 }

@@ -73,7 +73,7 @@ extension Simulation {
                 guard let next = try? ClusterConfiguration(bytes: bytes), next.isRecovered,
                     next.voters[0].acceptor == acceptor, let origin = next.origin
                 else { continue }
-                for member in self.hosts[host].node?.members ?? []
+                for member in self.hosts[host].node?.value.members ?? []
                 where !member.isLeaving && !origin.lost.contains(where: { $0.host == member.host })
                 {
                     guard let state = self.replicas.complete[member.acceptor],

@@ -2,13 +2,6 @@ import HoldfastNode
 
 /// The last lines of a trace, which show the final state of every host.
 extension Simulation {
-    /// The names of the `Node` properties to print.
-    ///
-    /// They are read by reflection, and only the trace depends on them.
-    private static let loggedNodeProperties = [
-        "session", "runs", "locks",
-    ]
-
     mutating func logFinalState() {
         guard self.trace.recordsLines else { return }
         for host in self.hosts.indices {
@@ -17,10 +10,8 @@ extension Simulation {
                 self.log(host, "end", "no agent")
                 continue
             }
-            for (label, value) in Mirror(reflecting: node).children {
-                guard let label, Self.loggedNodeProperties.contains(label) else { continue }
-                let text = "\(value)".replacing("HoldfastNode.", with: "")
-                self.log(host, "end", "\(label): \(text.prefix(300))")
+            for line in node.value.localStateLines {
+                self.log(host, "end", "\(line.replacing("HoldfastNode.", with: "").prefix(300))")
             }
         }
     }

@@ -104,7 +104,7 @@ extension Simulation {
 
     /// Creates the controllers of an agent that has just started.
     mutating func startControllers(_ host: Int, at now: EventTime) {
-        guard let health = self.hosts[host].node?.health(at: now)
+        guard let health = self.hosts[host].node?.value.health(at: now)
         else { return }
         let prefix = ControllerWorkload.hookPrefix
         self.controllers.agents[host] = ControllerWorkload.Agent(
@@ -193,7 +193,7 @@ extension Simulation {
 
     private mutating func reconcileControllers(_ host: Int) {
         let now = self.hosts[host].clock.read(at: self.now)
-        guard let health = self.hosts[host].node?.health(at: now),
+        guard let health = self.hosts[host].node?.value.health(at: now),
             var agent = self.controllers.agents.removeValue(forKey: host)
         else { return }
         defer { self.controllers.agents[host] = agent }

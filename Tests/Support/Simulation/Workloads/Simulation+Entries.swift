@@ -77,7 +77,7 @@ extension Simulation {
         on host: Int, lasting: Duration? = nil
     ) -> EntryBoundProcess? {
         let lifetime = lasting ?? self.random.duration(upTo: Self.maximumBindingLifetime)
-        guard let session = self.hosts[host].node?.openSession else { return nil }
+        guard let session = self.hosts[host].node?.value.openSession else { return nil }
         self.uniqueCounter += 1
         let identity = ProcessIdentity(
             bootID: Identifier128(high: 1, low: UInt64(host)),
@@ -87,14 +87,14 @@ extension Simulation {
     }
 
     package func openSession(of host: Int, asSeenBy other: Int) -> SessionID? {
-        guard let record = self.hosts[other].node?.cache.sessions[self.names[host]]?.record,
+        guard let record = self.hosts[other].node?.value.cache.sessions[self.names[host]]?.record,
             record.isOpen
         else { return nil }
         return SessionID(host: self.names[host], epoch: record.epoch)
     }
 
     package func holding(of key: Key, asSeenBy host: Int) -> EntryBoundKeyHolding? {
-        let record = self.hosts[host].node?.cache.keys[key]?.record
+        let record = self.hosts[host].node?.value.cache.keys[key]?.record
         return record?.holderTokens.last.map { EntryBoundKeyHolding(key: key, token: $0) }
     }
 

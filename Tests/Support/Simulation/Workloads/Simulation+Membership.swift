@@ -122,7 +122,8 @@ extension Simulation {
         else { return false }
         // A reconfiguration that is still being prepared relies on hosts that responded a second
         // ago.
-        let isNeededNext = self.hosts.compactMap(\.node?.preparedConfiguration).contains { next in
+        let isNeededNext = self.hosts.compactMap { $0.node?.value.preparedConfiguration }.contains {
+            next in
             let others = next.voters.count { voter in
                 voter.acceptor != acceptor
                     && self.hosts.contains { $0.disk.durable.acceptor == voter.acceptor }

@@ -165,7 +165,7 @@ extension Simulation {
     // MARK: Schedulers
 
     func clusterTime(on host: Int) -> WallTime? {
-        self.hosts[host].node?.clusterTime(at: self.hosts[host].clock.read(at: self.now))
+        self.hosts[host].node?.value.clusterTime(at: self.hosts[host].clock.read(at: self.now))
     }
 
     private mutating func schedule(
@@ -228,27 +228,27 @@ extension Simulation {
             var agent = self.workload.agents.removeValue(forKey: host)
         else { return }
         defer { self.workload.agents[host] = agent }
-        let health = node.health(at: self.hosts[host].clock.read(at: self.now))
+        let health = node.value.health(at: self.hosts[host].clock.read(at: self.now))
         let isRival = agent.isRival && !self.haveFaultsEnded
         guard
             isRival || health.isFirstVoter(self.names[host], isUp: { self.isUp($0, node, health) })
         else { return agent.scheduler.standBy() }
-        self.refresh(&agent, from: node.cache, chance: isRival ? 0.4 : 1)
+        self.refresh(&agent, from: node.value.cache, chance: isRival ? 0.4 : 1)
         var cached = QueueController.CachedState(
-            tasks: agent.tasks, hosts: { node.candidates(for: $0) },
+            tasks: agent.tasks, hosts: { node.value.candidates(for: $0) },
             configuration: self.configuration(of: host),
             entry: { [entries = agent.entries] in entries[$0] },
             key: { [keys = agent.keys] in keys[$0] })
-        cached.isUnreadable = node.cache.unreadable.contains
+        cached.isUnreadable = node.value.cache.unreadable.contains
         for operation in agent.scheduler.operations(cached, at: health.clusterTime) {
             if isRival { self.statistics.rivalOperations += 1 }
             self.send(operation.request, for: .scheduler(operation), on: host)
         }
     }
 
-    private func isUp(_ other: HostName, _ node: Node, _ health: NodeHealth) -> Bool {
+    private func isUp(_ other: HostName, _ node: NodeBox, _ health: NodeHealth) -> Bool {
         let sinceLastMessage = health.status.peers.first { $0.host == other }?.sinceLastMessage
-        return node.cache.sessions[other]?.record.isOpen == true
+        return node.value.cache.sessions[other]?.record.isOpen == true
             && sinceLastMessage.map { $0 < health.status.livenessTimeout } == true
     }
 

@@ -214,7 +214,7 @@ extension Simulation {
         let host = self.random.pick(survivors)
         // R12: a member that never completed its join cannot respond. The operator waits for the
         // others.
-        let lost = (self.hosts[host].node?.members ?? []).filter { member in
+        let lost = (self.hosts[host].node?.value.members ?? []).filter { member in
             !self.hosts.contains {
                 $0.disk.durable.acceptor == member.acceptor && $0.disk.durable.configuration != nil
             }
@@ -379,7 +379,7 @@ extension Simulation {
         func entry(_ bucket: BucketName, _ name: String) -> (EntryID, EntryRecord?, UInt64) {
             guard let key = try? Key(name) else { preconditionFailure("the name is a valid key") }
             let entry = EntryID(bucket: bucket, key: key)
-            let record = node.cache.entries[entry]?.record
+            let record = node.value.cache.entries[entry]?.record
             return (
                 entry, record, record.map { RecoveryCheckerState.level(of: $0, in: bucket) } ?? 0
             )

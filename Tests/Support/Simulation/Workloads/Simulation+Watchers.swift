@@ -25,7 +25,8 @@ extension Simulation {
 
     /// Subscribes a host to all records for a minute, as a listing or a watch does.
     package mutating func subscribe(on host: Int) {
-        guard self.hosts[host].node?.isInCluster == true, self.request(.syncAll, on: host) != nil
+        guard self.hosts[host].node?.value.isInCluster == true,
+            self.request(.syncAll, on: host) != nil
         else { return }
         self.hosts[host].watcher.isSubscribed = true
     }
@@ -50,14 +51,14 @@ extension Simulation {
             return
         }
         // A recovery may lose a chosen value.
-        guard let node = self.hosts[host].node, node.isInCluster,
+        guard let node = self.hosts[host].node, node.value.isInCluster,
             self.chosenConfiguration?.origin == nil
         else { return }
         for (register, ballot) in self.hosts[host].watcher.chosenAtStart
-        where !node.cache.unreadable.contains(register) {
+        where !node.value.cache.unreadable.contains(register) {
             let cached =
-                EntryID(register).map { node.cache.entries[$0]?.ballot }
-                ?? (try? Key(register.key)).flatMap { node.cache.keys[$0]?.ballot }
+                EntryID(register).map { node.value.cache.entries[$0]?.ballot }
+                ?? (try? Key(register.key)).flatMap { node.value.cache.keys[$0]?.ballot }
             guard cached.map({ $0 < ballot }) ?? true,
                 self.checker.registers[register]?.wasTombstone(register, since: ballot) == false
             else { continue }
@@ -97,7 +98,9 @@ extension Simulation {
 
     mutating func notifyWatcherOfGap(on host: Int) {
         self.log(host, "api", "may have missed changes")
-        let cached = self.hosts[host].node?.cache.entries.filter { $0.value.record.value != nil }
+        let cached = self.hosts[host].node?.value.cache.entries.filter {
+            $0.value.record.value != nil
+        }
         self.hosts[host].watcher.present = Set((cached ?? []).map(\.key))
         self.hosts[host].watcher.gapCount += 1
         self.hosts[host].watcher.isSubscribed = false
@@ -107,7 +110,7 @@ extension Simulation {
     ///
     /// Only a non-voter without a subscribed watcher may evict records.
     mutating func notifyWatcherOfEviction(of registers: [RegisterID], on host: Int) {
-        let isVoter = self.hosts[host].node?.isVoter == true
+        let isVoter = self.hosts[host].node?.value.isVoter == true
         guard !isVoter, !self.hosts[host].watcher.isSubscribed else { return }
         self.hosts[host].watcher.present.subtract(registers.compactMap { EntryID($0) })
     }
@@ -125,7 +128,7 @@ extension Simulation {
     /// Returns a description of a deleted record that a host or its watcher retains, or `nil` if
     /// there is none.
     package func staleRecord(on host: Int) -> String? {
-        guard let cached = self.hosts[host].node?.cache else { return nil }
+        guard let cached = self.hosts[host].node?.value.cache else { return nil }
         for entry in self.entries where self.chosenEntry(entry)?.value == nil {
             if cached.entries[entry]?.record.value != nil { return "the deleted entry \(entry)" }
             if self.hosts[host].watcher.present.contains(entry) {
