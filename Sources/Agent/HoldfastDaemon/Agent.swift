@@ -193,11 +193,16 @@ package final class Agent: Sendable {
                     copy: ConfigurationFile.absolutePath(self.source.lastGood.path), reason: $0)
             }
             node.addresses = self.addressPlan.map { AdvertisedAddressManager(node: node, plan: $0) }
+            let client = NIOLoopBound(node, eventLoop: apiLoop)
             // The node client and the API state live as long as the process.
             let api = APILoopState(
                 configuration: self.configuration, hostInfo: hostInfo, node: node,
-                sequences: sequences, portListeners: self.portListeners, logger: self.logger)
-            notifications.open { api.node.receive($0) }
+                sequences: sequences, portListeners: self.portListeners, logger: self.logger
+            ) {
+                guard self.source.hasNewGuardSocket else { return }
+                self.dataGroup.next().execute { self.saveConfiguration(warning: client) }
+            }
+            notifications.open { api.receive($0) }
             api.space.start(directory: self.configuration.dataDirectory, store: hostInfo.store)
             DirectoryMonitor(
                 node, data: DirectoryProbe(self.configuration.dataDirectory, hasStore: true),
@@ -207,12 +212,6 @@ package final class Agent: Sendable {
             DeletedJobLogCleaner(APIServiceContext(node: node, hostInfo: hostInfo)).run()
             if let store = hostInfo.store { StoreMonitor(store, node).run() }
             if let peerWarning { self.waitForPeerAddress(warning: peerWarning, on: node) }
-            let client = NIOLoopBound(node, eventLoop: apiLoop)
-            if self.source.hasNewGuardSocket {
-                node.onFirstGuard = {
-                    self.dataGroup.next().execute { self.saveConfiguration(warning: client) }
-                }
-            }
             return api.listen(with: self.listeners).map { client }
         }.wait()
         self.listeners.closeUnused(.host)
@@ -508,16 +507,27 @@ package final class APILoopState {
     private let statusPage: (address: PeerAddress, content: StatusPage)?
     private let remoteAPI: HostConfiguration.RemoteAPI?
     private let ports: JobPortProxyController
+    package let services: APIServices
+    private let logs: LogRelay
+    private let processes: BoundProcessWatcher
+    private let numbers: HostSequenceNumberController
+    private let problems: HostProblemReporter
+    private let audit: AuditTrail
+    private let prerequisites: PrerequisiteService
+    private var onFirstGuard: (() -> Void)?
 
     /// Creates the services and controllers of a host.
     ///
     /// `access` and `limits` replace the access rules of `configuration` and the default limits.
+    /// `onFirstGuard` is called once, when a guard first connects.
     package init(
         configuration: HostConfiguration, hostInfo: HostInfo, node: APILoopNodeClient,
         sequences: IDSequenceAllocatorClient, portListeners: NIOLoopBoundBox<JobPortListeners?>,
         logger: Logger,
-        access: APIAuthorizationPolicy? = nil, limits: APILimits = APILimits()
+        access: APIAuthorizationPolicy? = nil, limits: APILimits = APILimits(),
+        onFirstGuard: @escaping () -> Void
     ) {
+        self.onFirstGuard = onFirstGuard
         self.node = node
         let relay = LogRelay(
             loop: node.loop, logs: node.logs, host: configuration.name
@@ -533,15 +543,15 @@ package final class APILoopState {
         self.space = service.admission.monitor
         service.membership.startPeerDiscovery()
         service.sequences.start()
-        HostSequenceNumberController(
+        self.numbers = HostSequenceNumberController(
             node: node, sequences: service.sequences, relay: service.control.relay,
             directory: JobSocketDirectory(beside: configuration.socket).path, logger: logger
-        ).start(sequences)
+        )
+        self.numbers.start(sequences)
         FloatingAddressController(node: node, configuration)
         node.controllers.jobs = service.jobs
-        let problems = HostProblemReporter(service.cluster)
-        problems.start()
-        node.onWatchProcess = { processes.startWatching($0) }
+        self.problems = HostProblemReporter(service.cluster)
+        self.problems.start()
         let ports = JobPortProxyController(
             APIServiceContext(node: node, hostInfo: hostInfo), configuration, portListeners)
         self.ports = ports
@@ -550,21 +560,8 @@ package final class APILoopState {
         let audit = AuditTrail(node: node)
         let policy = HostJobLaunchPolicy(configuration, agentUserID: getuid())
         let prerequisites = PrerequisiteService(service.cluster.context, policy: policy)
-        node.onRelay = { message, host in
-            switch message {
-            case .log(let message): relay.receive(message, from: host)
-            case .audit(let batch): audit.receive(batch, from: host)
-            case .port(let message): ports.receive(message, from: host)
-            case .control(let message): service.control.relay.receive(message, from: host)
-            case .deadlockProbe(let probe): service.locks.handle(probe)
-            case .clearLockQueue(let key): service.locks.rejectWaiters(for: key)
-            case .prerequisites(let message): prerequisites.receive(message, from: host)
-            case .hostProblems(let list): problems.receive(list, from: host)
-            case .space(let message): service.admission.receive(message, from: host)
-            // The lease loop passes these directly to the sequence loop.
-            case .sequence: break
-            }
-        }
+        (self.services, self.logs, self.processes) = (service, relay, processes)
+        (self.audit, self.prerequisites) = (audit, prerequisites)
         self.remoteAPI = configuration.api
         let dashboard = MetricsService(service).makeRouter(prerequisites: prerequisites)
         self.dashboard = dashboard
@@ -595,7 +592,77 @@ package final class APILoopState {
         self.server.dashboard = dashboard
         self.server.onAudit = { audit.append($1, by: $0) }
         self.server.auditsValues = configuration.auditsValues
+    }
 
+    /// Delivers a notification from the lease loop to everything that it concerns.
+    ///
+    /// These switches have no default, so a new notification does not compile until it is connected here.
+    package func receive(_ notification: NodeNotification) {
+        self.node.receive(notification)
+        switch notification {
+        case .learned(let update): self.observe(update)
+        case .missedChanges: self.services.entries.log.appendGap()
+        case .diskFull: self.problems.reportFullDisk()
+        case .guardProcess: self.onFirstGuard.take()?()
+        case .lock(let id, let update): self.services.locks.handle(update, for: id)
+        case .relayed(let bytes, let host):
+            if let message = try? OpaquePeerMessage(bytes: bytes) {
+                self.receive(message, from: host)
+            }
+        case .route(let host, let route): self.node.addresses?.record(route, of: host)
+        case .members: self.services.membership.recordKey()
+        case .unauthenticatedRequest(let number, let request):
+            self.services.membership.handleJoinRequest(request) {
+                self.node.submit(.reply(number, $0))
+            }
+        case .controlled(let request, let result):
+            self.services.control.relay.finish(request, with: result)
+        case .watchProcess(let process): self.processes.startWatching(process)
+        case .addressNeeded(let launch): self.node.reserveAddresses(for: launch)
+        case .portNeeded(let launch): self.ports.launch(launch)
+        case .numberNeeded(let launch, let number): self.numbers.assign(number, for: launch)
+        // These concern only the node client.
+        case .collected, .scheduled, .health, .response, .loopLag, .disk, .guardPrivileges,
+            .refreshed, .event,
+            .disconnected, .sessionReleased, .readZone:
+            break
+        }
+    }
+
+    private func observe(_ update: Learner.Update) {
+        switch update {
+        case .entry(let entry, let before, let now):
+            // Changes to internal buckets would push the users' changes out of the log.
+            if !entry.bucket.isInternal {
+                self.services.entries.log.append(entry, before: before, now: now.record)
+            }
+            self.services.queues.waiters.observe(entry, now.record)
+            self.services.queues.verifier.observe(entry, before: before, now.record)
+        case .key(let key, _, let now):
+            self.services.jobs.waiters.reevaluate(key)
+            self.ports.observe(key, now.record)
+        case .unreadable(let register):
+            if EntryID(register)?.bucket.isInternal == false {
+                self.services.entries.log.appendGap()
+            }
+        case .session, .host, .nextConfiguration: break
+        }
+    }
+
+    private func receive(_ message: OpaquePeerMessage, from host: HostName) {
+        switch message {
+        case .log(let message): self.logs.receive(message, from: host)
+        case .audit(let batch): self.audit.receive(batch, from: host)
+        case .port(let message): self.ports.receive(message, from: host)
+        case .control(let message): self.services.control.relay.receive(message, from: host)
+        case .deadlockProbe(let probe): self.services.locks.handle(probe)
+        case .clearLockQueue(let key): self.services.locks.rejectWaiters(for: key)
+        case .prerequisites(let message): self.prerequisites.receive(message, from: host)
+        case .hostProblems(let list): self.problems.receive(list, from: host)
+        case .space(let message): self.services.admission.receive(message, from: host)
+        // The lease loop passes these directly to the sequence loop.
+        case .sequence: break
+        }
     }
 }
 

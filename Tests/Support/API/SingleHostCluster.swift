@@ -26,6 +26,8 @@ package final class SingleHostCluster: Sendable {
     private let driver: NIOLoopBoundBox<NodeDriver?>
     private let sequenceDriver: NIOLoopBoundBox<IDSequenceEffectDriver?>
     private let client: NIOLoopBoundBox<APILoopNodeClient?>
+    /// The services that receive the notifications of the node, once a test has created them.
+    package let api: NIOLoopBoundBox<APILoopState?>
     private let committer: GroupCommitter
     /// The directory to remove at shutdown, unless it belongs to the caller.
     private let temporaryDirectory: String?
@@ -59,6 +61,7 @@ package final class SingleHostCluster: Sendable {
         self.driver = .makeBoxSendingValue(nil, eventLoop: self.driverLoop)
         self.sequenceDriver = .makeBoxSendingValue(nil, eventLoop: self.driverLoop)
         self.client = .makeBoxSendingValue(nil, eventLoop: self.loop)
+        self.api = .makeEmptyBox(eventLoop: self.loop)
         let sequenceCommands = Mailbox<IDSequenceLoopCommand>(to: self.driverLoop)
         self.sequences = IDSequenceAllocatorClient(commands: sequenceCommands)
         self.threads.start()
@@ -113,7 +116,7 @@ package final class SingleHostCluster: Sendable {
                 host: host, health: health, commands: commands, logs: logs, logger: logger,
                 loop: self.loop)
             self.client.value = client
-            notifications.open { client.receive($0) }
+            notifications.open { [api = self.api] in api.value?.receive($0) ?? client.receive($0) }
         }.wait()
         if let cluster { self.request(.createCluster(name: cluster)) { _ in } }
         guard cluster != nil || isRestart else { return }
@@ -204,11 +207,17 @@ package final class SingleHostCluster: Sendable {
     static let acceptor = Identifier128(high: 1, low: 1)
 
     /// Returns the API services for a host that has no peers.
-    package static func services(of client: APILoopNodeClient) -> APIServices {
-        APIServices(
-            node: client, hostInfo: Self.info,
-            relay: LogRelay(loop: client.loop, logs: client.logs, host: Self.host) { _, _ in },
-            sequences: IDSequenceAllocatorClient(commands: Mailbox(to: client.loop)))
+    package func services(of client: APILoopNodeClient) -> APIServices {
+        let api = APILoopState(
+            configuration: HostConfiguration(
+                name: Self.host, dataDirectory: "", logsDirectory: "",
+                socket: "/nonexistent/holdfast.sock", guardSocket: "",
+                listen: nil, users: .any),
+            hostInfo: Self.info, node: client, sequences: self.sequences,
+            portListeners: .makeEmptyBox(eventLoop: client.loop), logger: Self.logger
+        ) {}
+        self.api.value = api
+        return api.services
     }
 
     package static let info = SingleHostCluster.info(of: SingleHostCluster.host)

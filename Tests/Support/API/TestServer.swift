@@ -72,7 +72,9 @@ package final class TestServer: Sendable {
                 configuration: configuration,
                 hostInfo: SingleHostCluster.info(of: host), node: node,
                 sequences: cluster.sequences, portListeners: .makeEmptyBox(eventLoop: node.loop),
-                logger: SingleHostCluster.logger, access: self.access, limits: self.limits)
+                logger: SingleHostCluster.logger, access: self.access, limits: self.limits
+            ) {}
+            cluster.api.value = api
             for route in api.server.router.routes { self.intercept(route) }
             let state = NIOLoopBound(
                 State(server: api.server, node: node, api: api), eventLoop: node.loop)

@@ -39,7 +39,6 @@ final class AdvertisedAddressManager {
         self.advertised = plan.advertised
         self.book = plan.book
         self.savedBook = plan.book
-        node.onRoute = { self.record($1, of: $0) }
         let this = NIOLoopBound(self, eventLoop: node.loop)
         node.loop.execute { this.value.check() }
         node.loop.scheduleHousekeeping(every: Self.checkInterval) { this.value.check() }
@@ -79,7 +78,7 @@ final class AdvertisedAddressManager {
         self.adopt(AddressBook.LocalAddress(address: address, interface: interface))
     }
 
-    private func record(_ route: PeerConnectionState?, of host: HostName) {
+    func record(_ route: PeerConnectionState?, of host: HostName) {
         self.routes[host] = route
         self.oneWaySince[host] = route?.isOneWay == true ? self.oneWaySince[host] ?? .now() : nil
         self.book.peers[host] = route?.verified

@@ -41,17 +41,18 @@ final class HostProblemReporter {
 
     /// Checks this host periodically for the life of the process.
     func start() {
-        self.node.onDiskFull = {
-            // The last measurement may be older than the failure, and does not show a quota.
-            var diagnosis = self.cluster.hostDiagnosis
-            diagnosis.diskSpace?.freeBytes = 0
-            self.forward(diagnosis.alertProblems)
-        }
         let loop = self.node.loop
         let bound = NIOLoopBound(self, eventLoop: loop)
         loop.scheduleRepeatedTask(initialDelay: Self.interval, delay: Self.interval) { _ in
             bound.value.node.refresh(.warnings) { bound.value.report() }
         }
+    }
+
+    func reportFullDisk() {
+        // The last measurement may be older than the failure, and does not show a quota.
+        var diagnosis = self.cluster.hostDiagnosis
+        diagnosis.diskSpace?.freeBytes = 0
+        self.forward(diagnosis.alertProblems)
     }
 
     /// Stores the problems of a host that cannot write them itself.

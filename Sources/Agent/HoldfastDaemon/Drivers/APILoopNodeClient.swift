@@ -51,46 +51,13 @@ package final class APILoopNodeClient {
     /// The driver of all controllers, which lives as long as this client.
     lazy var controllers = ControllerDriver(node: self)
 
-    /// Called with each relay message from the API loop of another host.
-    var onRelay: ((OpaquePeerMessage, HostName) -> Void)?
-    /// Called to start watching a process.
-    ///
-    /// The watcher sends `processExited` to the node when the process exits.
-    var onWatchProcess: ((ProcessIdentity) -> Void)?
-    /// Called with the previous and the new record whenever an entry changes.
-    var onEntryChange: [(EntryID, EntryRecord?, EntryRecord) -> Void] = []
-    /// Called when some changes may never be passed to `onEntryChange` (X5).
-    var onMissedChanges: (() -> Void)?
-    /// Called when a write has failed because the disk is full.
-    var onDiskFull: (() -> Void)?
-    /// Called with the request number and the result of each action that was sent by `control`.
-    var onControlResult: ((UInt64, RunControl.Result) -> Void)?
-    /// Called with each status update of a lock request.
-    var onLock: ((LockID, LockUpdate) -> Void)?
-
-    /// Called with the previous and the new record whenever a key changes.
-    var onKeyChange: [(Key, KeyRecord, KeyRecord) -> Void] = []
-    /// Called with a launch that needs a port to listen on.
-    var onPortNeeded: ((PendingLaunch) -> Void)?
-    /// Called with a launch that needs this host's number from a sequence.
-    var onNumberNeeded: ((PendingLaunch, HostSequenceNumberSetting) -> Void)?
-
-    /// Called with the request of an unauthenticated peer and a callback that sends the response.
-    var onUnauthenticatedRequest:
-        ((UnauthenticatedPeerRequest, @escaping ([UInt8]) -> Void) -> Void)?
-    /// Called whenever the connections to and from a peer change.
-    var onRoute: ((HostName, PeerConnectionState?) -> Void)?
     /// The manager of this host's and its peers' addresses, or `nil` if this host does not listen
     /// for peers.
     var addresses: AdvertisedAddressManager?
     /// The connections of lock clients, shared with the guard channel.
     var lockClients: LockClientConnections?
-    /// Called once, when a guard first connects.
-    var onFirstGuard: (() -> Void)?
-    /// Called after the member list has changed.
-    var onMembers: (() -> Void)?
-    /// Called when `releaseSession` has stopped all processes and released the session.
-    private var onSessionReleased: (() -> Void)?
+    /// The completion of a pending `releaseSession`.
+    private var releaseHandler: (() -> Void)?
 
     private var rejectedJoinCount = 0
     private var lastRequestID: UInt64 = 0
@@ -207,7 +174,7 @@ package final class APILoopNodeClient {
     ///
     /// `reopenSession` reverses the release.
     func releaseSession(_ body: @escaping () -> Void) {
-        self.onSessionReleased = body
+        self.releaseHandler = body
         self.submit(.releaseSession)
     }
 
@@ -348,9 +315,9 @@ package final class APILoopNodeClient {
     /// Returns all cached keys in sorted order.
     func sortedKeys() -> [Key] { self.cache.sortedKeys() }
 
-    /// Handles a notification from the lease loop.
+    /// Applies a notification from the lease loop to this client's own state.
     ///
-    /// Must be called on the API loop.
+    /// `APILoopState.receive` calls it, and then notifies the services.
     package func receive(_ notification: NodeNotification) {
         switch notification {
         case .learned(let notification):
@@ -358,7 +325,6 @@ package final class APILoopNodeClient {
             self.controllers.observe(notification)
             switch notification {
             case .entry(let entry, let before, let now):
-                for handler in self.onEntryChange { handler(entry, before, now.record) }
                 self.recordTaskFailure(entry, before: before, now.record)
             case .key(let key, let before, let now):
                 // A record that is learned for the first time, as at startup, is not treated as a
@@ -366,14 +332,9 @@ package final class APILoopNodeClient {
                 let before = before ?? now.record
                 self.counters.recordRun(
                     of: key, before: before, now.record, self.cache.calendars[key])
-                for handler in self.onKeyChange { handler(key, before, now.record) }
-            case .unreadable(let register):
-                if EntryID(register)?.bucket.isInternal == false { self.onMissedChanges?() }
-            case .session, .host, .nextConfiguration: break
+            case .unreadable, .session, .host, .nextConfiguration: break
             }
         case .collected(let registers): self.cache.remove(registers)
-        case .missedChanges: self.onMissedChanges?()
-        case .diskFull: self.onDiskFull?()
         case .scheduled(let key, let calendar): self.cache.setCalendar(key, calendar)
         case .health(let health): self.cache.health = health
         case .response(let id, let response):
@@ -385,28 +346,13 @@ package final class APILoopNodeClient {
         case .guardPrivileges(let privileges): self.guardPrivileges = privileges
         case .guardProcess(let id):
             self.guardProcessID = id
-            self.onFirstGuard.take()?()
         case .refreshed(let id): self.refreshHandlers.removeValue(forKey: id)?()
         case .event(let event, let time): self.recordEvent(event, at: time)
-        case .lock(let id, let notification): self.onLock?(id, notification)
-        case .relayed(let bytes, let host):
-            if let message = try? OpaquePeerMessage(bytes: bytes) { self.onRelay?(message, host) }
         case .disconnected(let host, let now): self.cache.disconnections[host] = now
-        case .route(let host, let route): self.onRoute?(host, route)
-        case .members(let members):
-            self.cache.members = members
-            self.onMembers?()
-        case .unauthenticatedRequest(let number, let request):
-            self.onUnauthenticatedRequest?(request) { self.submit(.reply(number, $0)) }
-        case .sessionReleased:
-            self.onSessionReleased?()
-            self.onSessionReleased = nil
-        case .controlled(let request, let result): self.onControlResult?(request, result)
-        case .watchProcess(let process): self.onWatchProcess?(process)
+        case .members(let members): self.cache.members = members
+        case .sessionReleased: self.releaseHandler.take()?()
         case .readZone(let name): self.readZone(name)
-        case .addressNeeded(let launch): self.reserveAddresses(for: launch)
-        case .portNeeded(let launch): self.onPortNeeded?(launch)
-        case .numberNeeded(let launch, let number): self.onNumberNeeded?(launch, number)
+        default: break
         }
     }
 

@@ -33,14 +33,7 @@ final class EntryService {
     init(_ context: APIServiceContext, _ processes: BoundProcessWatcher?) {
         self.context = context
         self.processes = processes
-        let log = EntryChangeLog(startedAt: UInt64(max(0, WallClock.read().milliseconds)) * 1000)
-        self.log = log
-        context.node.onEntryChange.append { entry, before, now in
-            // Changes to internal buckets would push the users' changes out of the log.
-            guard !entry.bucket.isInternal else { return }
-            log.append(entry, before: before, now: now)
-        }
-        context.node.onMissedChanges = log.appendGap
+        self.log = EntryChangeLog(startedAt: UInt64(max(0, WallClock.read().milliseconds)) * 1000)
     }
 
     // MARK: Reads

@@ -40,7 +40,6 @@ final class KeyStateWaiters {
             guard let key = entry.event.key else { return }
             self?.reevaluate(key)
         }
-        context.node.onKeyChange.append { [weak self] key, _, _ in self?.reevaluate(key) }
     }
 
     // MARK: Waiting
@@ -95,7 +94,7 @@ final class KeyStateWaiters {
             key, self.node.cache.keys[key]?.record, basis: .consistent)
     }
 
-    private func reevaluate(_ key: Key) {
+    func reevaluate(_ key: Key) {
         guard self.waiters.contains(where: { $0.value.key == key }) else { return }
         // A job's state depends on which hosts are reachable, so refresh the node's health first.
         self.node.refresh {

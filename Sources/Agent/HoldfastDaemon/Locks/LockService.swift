@@ -69,7 +69,6 @@ final class LockService {
         self.context = context
         self.keyWaiters = keyWaiters
         // The handler is never removed, because this object lives as long as the process.
-        context.node.onLock = { [weak self] id, update in self?.handle(update, for: id) }
     }
 
     /// Requests a lock and streams status updates until the request ends.
@@ -594,7 +593,7 @@ final class LockService {
         subscription.subscriber(.ended(nil))
     }
 
-    private func handle(_ update: LockUpdate, for id: LockID) {
+    func handle(_ update: LockUpdate, for id: LockID) {
         guard let subscription = self.subscriptions[id] else { return }
         let key = subscription.key
         let subscriber = subscription.subscriber

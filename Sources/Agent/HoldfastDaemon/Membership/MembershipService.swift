@@ -39,10 +39,6 @@ final class MembershipService {
         self.context = context
         self.restart = restart
         self.invitations = InvitationControllerClient(context: context)
-        self.node.onUnauthenticatedRequest = { [weak self] request, completion in
-            self?.handleJoinRequest(request, completion)
-        }
-        self.node.onMembers = { [weak self] in self?.recordKey() }
     }
 
     var clusterName: String { self.cache.configuration?.name ?? "" }

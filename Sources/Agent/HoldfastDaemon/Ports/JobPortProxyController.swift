@@ -102,16 +102,6 @@ final class JobPortProxyController {
             // If this fails, `holdfast connect` reports that the socket is missing.
             _ = try? box.value?.listenOnSharedSocket(at: SocketAddress(unixDomainSocketPath: path))
         }
-        self.node.onPortNeeded = { self.launch($0) }
-        self.node.onKeyChange.append { key, _, now in
-            if now.job?.spec.plan.attachSecret != nil, now.holder?.session.host == self.node.host {
-                // The agent of the run's client is about to connect.
-                self.node.refresh { self.updatePeers() }
-            }
-            guard now.job?.spec.port != nil || self.routes[key] != nil else { return }
-            self.scheduleUpdate()
-            if self.idleTimer != nil { self.scheduleRound() }
-        }
         self.node.loop.execute { this.value.runRound() }
         self.node.loop.scheduleRepeatedTask(initialDelay: .zero, delay: self.roundInterval) {
             task in
@@ -121,6 +111,16 @@ final class JobPortProxyController {
                 box.eventLoop.execute { listeners.closeUnused(.job) }
             }
         }
+    }
+
+    func observe(_ key: Key, _ now: KeyRecord) {
+        if now.job?.spec.plan.attachSecret != nil, now.holder?.session.host == self.node.host {
+            // The agent of the run's client is about to connect.
+            self.node.refresh { self.updatePeers() }
+        }
+        guard now.job?.spec.port != nil || self.routes[key] != nil else { return }
+        self.scheduleUpdate()
+        if self.idleTimer != nil { self.scheduleRound() }
     }
 
     /// Returns whether a listener was requested for every job port, so that the remaining inherited
@@ -438,7 +438,7 @@ final class JobPortProxyController {
     }
 
     /// Assigns the TCP ports on which a run must listen, and continues the launch.
-    private func launch(_ launch: PendingLaunch) {
+    func launch(_ launch: PendingLaunch) {
         guard let ports = launch.spec.port?.tcpPorts, let key = try? Key(launch.name.key) else {
             return
         }

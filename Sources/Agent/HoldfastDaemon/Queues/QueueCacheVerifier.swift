@@ -25,13 +25,14 @@ final class QueueCacheVerifier {
 
     init(_ node: APILoopNodeClient) {
         self.node = node
-        node.onEntryChange.append { [weak self] entry, before, record in
-            guard let self, let queue = self.queue, self.outcome == .current,
-                QueuedTaskID(entry)?.queue == queue, before != record
-            else { return }
-            // The finished tasks of a large queue expire all the time.
-            if before?.task?.phase != .done || record.hasValue { self.outcome = .changed }
-        }
+    }
+
+    func observe(_ entry: EntryID, before: EntryRecord?, _ record: EntryRecord) {
+        guard let queue = self.queue, self.outcome == .current,
+            QueuedTaskID(entry)?.queue == queue, before != record
+        else { return }
+        // The finished tasks of a large queue expire all the time.
+        if before?.task?.phase != .done || record.hasValue { self.outcome = .changed }
     }
 
     /// Calls `completion` with the outcome of a check that begins after this call.

@@ -23,11 +23,12 @@ final class QueueWaiters {
 
     init(_ node: APILoopNodeClient) {
         self.node = node
-        node.onEntryChange.append { [weak self] entry, _, record in
-            guard let self, !self.waiters.isEmpty, let name = QueuedTaskID(entry) else { return }
-            for (id, waiter) in self.waiters[name.queue] ?? [:] where waiter.isDone(name, record) {
-                self.remove(id, of: name.queue)?.completion()
-            }
+    }
+
+    func observe(_ entry: EntryID, _ record: EntryRecord) {
+        guard !self.waiters.isEmpty, let name = QueuedTaskID(entry) else { return }
+        for (id, waiter) in self.waiters[name.queue] ?? [:] where waiter.isDone(name, record) {
+            self.remove(id, of: name.queue)?.completion()
         }
     }
 

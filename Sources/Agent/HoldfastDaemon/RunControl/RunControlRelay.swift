@@ -28,7 +28,11 @@ final class RunControlRelay {
         self.usage = RunUsageMeter(node)
         self.sentToPeers = PendingRequests(on: node.loop)
         self.sentToGuard = PendingRequests(on: node.loop)
-        node.onControlResult = { self.sentToGuard.finish($0, from: self.node.host, with: $1) }
+    }
+
+    /// Handles the local guard's result of an action.
+    func finish(_ request: UInt64, with result: RunControl.Result) {
+        self.sentToGuard.finish(request, from: self.node.host, with: result)
     }
 
     /// Performs an action on the run that `record` shows.

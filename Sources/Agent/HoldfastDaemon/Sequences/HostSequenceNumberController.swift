@@ -57,13 +57,12 @@ final class HostSequenceNumberController {
     ///
     /// The node client and the sequence client retain it.
     func start(_ client: IDSequenceAllocatorClient) {
-        self.node.onNumberNeeded = { self.assign($1, for: $0) }
         client.onRenumbering(on: self.node.loop) { _ in self.reconcile() }
         let bound = NIOLoopBound(self, eventLoop: self.node.loop)
         self.node.loop.scheduleHousekeeping(every: Self.interval) { bound.value.reconcile() }
     }
 
-    private func assign(_ number: HostSequenceNumberSetting, for launch: PendingLaunch) {
+    func assign(_ number: HostSequenceNumberSetting, for launch: PendingLaunch) {
         self.sequences.mine(number.sequence, isAgreed: number.isAgreed) { result in
             if case .success(let assigned) = result, let key = try? Key(launch.name.key) {
                 self.store(assigned.number, for: key, launch.name.token)

@@ -32,7 +32,7 @@ struct EntryWatchTests {
         let socket = "/tmp/holdfast-watch-\(getpid())-\(UInt32.random(in: 0...UInt32.max)).sock"
         let holder = NIOLoopBoundBox.makeBoxSendingValue(ServerHolder(), eventLoop: host.loop)
         let start: String = try host.run { client, promise in
-            let service = SingleHostCluster.services(of: client)
+            let service = host.services(of: client)
             let server = APIServer(
                 path: socket, access: APIAuthorizationPolicy(agentUserID: getuid()),
                 router: service.makeRouter(
@@ -91,7 +91,7 @@ struct EntryWatchTests {
         let host = try SingleHostCluster()
         let keys = try ["kept", "later"].map { EntryID(key: try Key($0)) }
         let kinds: [[EntryEventDocument.Kind]] = try host.run { client, promise in
-            let entries = SingleHostCluster.services(of: client).entries
+            let entries = host.services(of: client).entries
             var seen: [[EntryEventDocument]] = [[], []]
             func watch(_ number: Int, since: String?, then body: @escaping () -> Void) {
                 _ = entries.watchEntries(.all, since: since) { signal in
@@ -109,7 +109,7 @@ struct EntryWatchTests {
             }
             watch(0, since: nil) {
                 put(keys[0]) {
-                    client.receive(.missedChanges)
+                    host.api.value?.receive(.missedChanges)
                     watch(1, since: seen[0].first?.index) {
                         put(keys[1]) { promise.succeed(seen.map { $0.map(\.kind) }) }
                     }

@@ -19,7 +19,7 @@ struct AuditTrailTests {
         let jobs = keys.map { ($0, JobSpec(command: ["/bin/true"], start: .onDemand)) }
         let changed = [jobs[0], (keys[1], JobSpec(command: ["/bin/false"], start: .onDemand))]
         let records: [AuditRecord] = try host.run { client, promise in
-            let service = SingleHostCluster.services(of: client)
+            let service = host.services(of: client)
             var records: [AuditRecord] = []
             let auditor = Auditor { records.append($0) }
             service.apply(jobs, auditor: auditor) { _ in
@@ -36,7 +36,7 @@ struct AuditTrailTests {
         let host = try SingleHostCluster(fakeGuard: FakeGuard())
         let (key, spec) = (try Key("job"), JobSpec(command: ["/bin/true"], start: .onDemand))
         let records: [AuditRecord] = try host.run { client, promise in
-            let service = SingleHostCluster.services(of: client)
+            let service = host.services(of: client)
             var records: [AuditRecord] = []
             service.apply([(key, spec)]) { _ in
                 var open = DeploymentRequest(.init(.apply), [.init(key, .delete)], nonce: 1)
@@ -62,7 +62,7 @@ struct AuditTrailTests {
         let host = try SingleHostCluster(fakeGuard: FakeGuard())
         let (key, missing) = (try Key("job"), try Key("missing"))
         let record: AuditRecord = try host.run { client, promise in
-            let service = SingleHostCluster.services(of: client)
+            let service = host.services(of: client)
             let auditor = Auditor { promise.succeed($0) }
             service.apply([(key, JobSpec(command: ["/bin/true"]))]) { _ in
                 service.jobs.stop(missing, wait: nil, auditor: auditor) { _ in

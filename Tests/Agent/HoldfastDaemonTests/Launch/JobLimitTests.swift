@@ -235,7 +235,7 @@ struct JobLimitTests {
             [(key, JobSpec(command: ["/bin/true", $0], start: .onDemand))]
         }
         let isKept: [Bool] = try host.run { client, promise in
-            let service = SingleHostCluster.services(of: client)
+            let service = host.services(of: client)
             service.apply(jobs[0]) { _ in
                 service.apply(jobs[1]) { _ in
                     service.apply(jobs[2]) { _ in

@@ -25,14 +25,14 @@ struct LockServiceTests {
     ///
     /// The service ignores updates until it has validated the request on another thread.
     private static func deliver(
-        _ update: LockUpdate, to client: APILoopNodeClient,
+        _ update: LockUpdate, to locks: LockService, on client: APILoopNodeClient,
         until isDelivered: @escaping () -> Bool,
         then body: @escaping () -> Void
     ) {
-        client.onLock?(1, update)
+        locks.handle(update, for: 1)
         guard !isDelivered() else { return body() }
         client.loop.assumeIsolated().scheduleTask(in: .milliseconds(1)) {
-            Self.deliver(update, to: client, until: isDelivered, then: body)
+            Self.deliver(update, to: locks, on: client, until: isDelivered, then: body)
         }
     }
 
@@ -51,13 +51,15 @@ struct LockServiceTests {
         let key = try Key("k")
         let outcome: String = try host.run { client, promise in
             client.request(.read(key)) { _ in
-                let locks = SingleHostCluster.services(of: client).locks
+                let locks = host.services(of: client).locks
                 var isDelivered = false
                 let cancel = locks.lock(
                     key, AcquireLockRequest(pid: getpid(), scope: scope),
                     by: APIClientIdentity(userID: getuid(), groupID: getgid(), processID: getpid())
                 ) { _ in isDelivered = true }
-                Self.deliver(.held(Self.nonce, 7, .group), to: client, until: { isDelivered }) {
+                Self.deliver(
+                    .held(Self.nonce, 7, .group), to: locks, on: client, until: { isDelivered }
+                ) {
                     body(locks, key, cancel, promise)
                 }
                 // This timeout also keeps the service alive as long as the host.
@@ -181,7 +183,7 @@ struct LockServiceTests {
         let host = try SingleHostCluster()
         let key = try Key("k")
         let document: LockDocument = try host.run { client, promise in
-            let locks = SingleHostCluster.services(of: client).locks
+            let locks = host.services(of: client).locks
             let queueEntry = LockQueueEntry(
                 session: SessionID(host: SingleHostCluster.host, epoch: 1), nonce: Self.nonce,
                 processID: 5, since: WallTime(milliseconds: 0))
@@ -197,7 +199,7 @@ struct LockServiceTests {
                 permits: 1,
                 holders: [LockHolder(queueEntry: queueEntry, token: 3, since: queueEntry.since)],
                 waiters: Array(repeating: queueEntry, count: Limits.lockWaiterCount))
-            Self.deliver(.queued(ahead: 999, lock), to: client, until: { isDelivered }) {
+            Self.deliver(.queued(ahead: 999, lock), to: locks, on: client, until: { isDelivered }) {
                 withExtendedLifetime(locks) { cancel() }
             }
         }

@@ -21,7 +21,7 @@ struct APIServicesTests {
         let key = try Key("job")
         let job = JobSpec(command: ["/bin/true"], start: .onDemand)
         let responded: [Int] = try host.run { client, promise in
-            let service = SingleHostCluster.services(of: client)
+            let service = host.services(of: client)
             var responded: [Int] = []
             client.request(.change(key, .declare(job))) { _ in
                 for number in 0..<(KeyStateWaiters.maxWaiters + 10) {
@@ -46,7 +46,7 @@ struct APIServicesTests {
         let key = try Key("job")
         let job = JobSpec(command: ["/bin/true"], start: .onDemand)
         let responded: [Int] = try host.run { client, promise in
-            let service = SingleHostCluster.services(of: client)
+            let service = host.services(of: client)
 
             var responded: [Int] = []
             func waitAndCancel(_ rounds: Int) {
@@ -78,7 +78,7 @@ struct APIServicesTests {
         let key = try Key("nightly")
         let job = JobSpec(command: ["/bin/true"], schedule: JobSchedule(.cron(["30 2 * * *"])))
         let document: KeyDocument = try host.run { client, promise in
-            let service = SingleHostCluster.services(of: client)
+            let service = host.services(of: client)
             func start() {
                 service.jobs.start(key, wait: .seconds(3600)) { result in
                     if case .success(let document) = result, document.nextTickSeconds == nil {
@@ -104,7 +104,7 @@ struct APIServicesTests {
         let job = JobSpec(command: ["/bin/true"], start: .onDemand)
         let jobs = try (0..<300).map { (try Key("job-\($0)"), job) }
         let (rows, listed): ([ApplyResult.JobResult], Int) = try host.run { client, promise in
-            let service = SingleHostCluster.services(of: client)
+            let service = host.services(of: client)
             service.apply(jobs) { result in
                 service.jobs.list(KeyPageBounds(limit: 1000)) { list in
                     promise.completeWith(
@@ -129,7 +129,7 @@ struct APIServicesTests {
         }
         let (old, new) = (try jobs("/bin/false"), try jobs("/bin/true"))
         let rows: [ApplyResult.JobResult] = try host.run { client, promise in
-            let service = SingleHostCluster.services(of: client)
+            let service = host.services(of: client)
             service.apply(old) { _ in }()
             service.apply(new) { result in
                 promise.completeWith(result.map(\.results).mapError { $0 as any Error })
@@ -147,7 +147,7 @@ struct APIServicesTests {
         }
         let stopped = (try Key("last"), JobSpec(command: ["/bin/true"], start: .onDemand))
         let list: KeyList = try host.run { client, promise in
-            let service = SingleHostCluster.services(of: client)
+            let service = host.services(of: client)
             service.apply(others + [stopped]) { _ in
                 service.jobs.list(KeyPageBounds(limit: 1), states: [.stopped]) {
                     promise.completeWith($0.mapError { $0 as any Error })
@@ -162,7 +162,7 @@ struct APIServicesTests {
     func canceledAudit() throws {
         let host = try SingleHostCluster()
         let didRespond: Bool = try host.run { client, promise in
-            let service = SingleHostCluster.services(of: client)
+            let service = host.services(of: client)
             var didRespond = false
             service.schedules.audit(since: nil) { _ in didRespond = true }()
             service.schedules.audit(since: nil) { _ in promise.succeed(didRespond) }
@@ -182,7 +182,7 @@ struct APIServicesTests {
         }
         let (ownJob, other) = (job(of: "app"), job(of: "root"))
         let events: [String] = try host.run { client, promise in
-            let service = SingleHostCluster.services(of: client)
+            let service = host.services(of: client)
             var events: [String] = []
             func follow() {
                 _ = service.jobs.logs(
@@ -277,7 +277,7 @@ struct APIServicesTests {
         let keys = try (0..<count).map { try Key("job-\($0)") }
         let iterations = Mutex(0)
         let document: ScheduleAuditDocument = try host.run { client, promise in
-            let service = SingleHostCluster.services(of: client)
+            let service = host.services(of: client)
             // Create the jobs one at a time, so that the test does not depend on disk speed.
             func declare(_ keys: ArraySlice<Key>) {
                 guard let key = keys.first else { return audit() }
