@@ -1,4 +1,4 @@
-import Glibc
+import HoldfastCore
 
 /// An IPv4 or IPv6 address, parsed from its text form without a DNS lookup.
 package struct IPLiteral: Hashable, Sendable {
@@ -9,11 +9,7 @@ package struct IPLiteral: Hashable, Sendable {
     ///
     /// Returns `nil` for any other string.
     package init?(_ text: String) {
-        let isVersion6 = text.utf8.contains(UInt8(ascii: ":"))
-        var bytes = [UInt8](repeating: 0, count: isVersion6 ? 16 : 4)
-        // The C library would ignore everything after a NUL.
-        guard !text.utf8.contains(0), inet_pton(isVersion6 ? AF_INET6 : AF_INET, text, &bytes) == 1
-        else { return nil }
+        guard !text.contains("/"), let bytes = IPPrefix(text)?.bytes else { return nil }
         self.bytes = bytes
     }
 

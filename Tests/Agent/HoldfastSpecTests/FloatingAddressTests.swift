@@ -101,7 +101,7 @@ struct FloatingAddressTests {
             (":::", nil), ("1::2::3", nil), ("1:2:3:4:5:6:7::8", nil), ("::+1", nil),
             ("::00001", nil),
             ("1.2.3", nil), ("1.2.3.010", nil), ("1.2.3.256", nil), ("1.2.3.4.", nil), ("", nil),
-            ("/", nil),
+            ("/", nil), ("2001:db8::192.0.2.1/64", "2001:db8::c000:201"),
         ] as [(String, String?)])
     func text(text: String, canonical: String?) {
         #expect(IPPrefix(text)?.host == canonical)

@@ -1,67 +1,80 @@
+internal import CYAML
 internal import HoldfastJSON
 
 /// Serializes a node tree as YAML that has the same meaning in YAML 1.1 and 1.2.
-package struct YAMLWriter {
-    private var lines: [String] = []
+///
+/// libyaml writes the text, and this type chooses the style of each value.
+package enum YAMLWriter {
+    /// The most characters that the items of a list on one line have.
+    private static let flowLimit = 74
 
     /// Returns `node` as YAML text that ends with a newline.
     static func write(_ node: YAMLNode) -> String {
-        var writer = Self()
-        writer.writeValue(node, after: "", indent: 0)
-        return writer.lines.joined(separator: "\n") + "\n"
+        var (emitter, document, output) = (yaml_emitter_t(), yaml_document_t(), [UInt8]())
+        yaml_document_initialize(&document, nil, nil, nil, 1, 1)
+        _ = Self.add(node, to: &document)
+        yaml_emitter_initialize(&emitter)
+        defer { yaml_emitter_delete(&emitter) }
+        yaml_emitter_set_unicode(&emitter, 1)
+        yaml_emitter_set_width(&emitter, -1)
+        withUnsafeMutablePointer(to: &output) { output in
+            yaml_emitter_set_output(
+                &emitter,
+                { output, bytes, count in
+                    output?.assumingMemoryBound(to: [UInt8].self).pointee += UnsafeBufferPointer(
+                        start: bytes, count: count)
+                    return 1
+                }, output)
+            // It frees the document, and fails only for lack of memory.
+            let status = yaml_emitter_dump(&emitter, &document)
+            precondition(status == 1, "libyaml cannot write a document")
+        }
+        // libyaml passes some controls on, such as bidirectional ones. They are always in double quotes.
+        guard output.contains(where: { $0 > 0x7F }) else {
+            return String(decoding: output, as: UTF8.self)
+        }
+        return String(decoding: output, as: UTF8.self).unicodeScalars.map {
+            guard !$0.isASCII, $0.isTerminalControl else { return String($0) }
+            return "\\u" + String($0.value | 0x10000, radix: 16).dropFirst()
+        }.joined()
     }
 
-    /// Writes one value.
-    ///
-    /// `head` is the text that precedes the value on its first line.
-    private mutating func writeValue(_ node: YAMLNode, after head: String, indent: Int) {
-        let space = head.isEmpty ? "" : " "
+    private static func add(_ node: YAMLNode, to document: inout yaml_document_t) -> Int32 {
         switch node.content {
         case .scalar(let text, let isString):
-            if isString, let block = Self.blockScalar(text, indent: indent) {
-                self.lines.append(head + space + block)
-            } else {
-                self.lines.append(head + space + (isString ? Self.inlineScalar(text) : text))
-            }
+            let isBlock =
+                text.utf8.contains(0x0A) && text != "\n" && !text.hasSuffix("\n\n")
+                && !text.unicodeScalars.contains { $0 != "\n" && $0.isTerminalControl }
+            let style =
+                !isString || Self.isPlain(text)
+                ? YAML_PLAIN_SCALAR_STYLE
+                : isBlock ? YAML_LITERAL_SCALAR_STYLE : YAML_DOUBLE_QUOTED_SCALAR_STYLE
+            return yaml_document_add_scalar(
+                &document, nil, Array(text.utf8) + [0], Int32(text.utf8.count), style)
         case .sequence(let items):
-            if let flow = Self.flowSequence(items), head.count + flow.count <= 90 {
-                self.lines.append(head + space + flow)
-                return
+            let width = items.reduce(0) { width, item in
+                guard case .scalar(let text, _) = item.content, !text.contains("\n") else {
+                    return Self.flowLimit + 1
+                }
+                return width + text.count + 2
             }
-            if !head.isEmpty { self.lines.append(head) }
-            for item in items {
-                self.writeValue(item, after: Self.indentation(indent) + "-", indent: indent + 1)
+            let list = yaml_document_add_sequence(
+                &document, nil,
+                width > Self.flowLimit ? YAML_BLOCK_SEQUENCE_STYLE : YAML_FLOW_SEQUENCE_STYLE)
+            for item in items.map({ Self.add($0, to: &document) }) {
+                yaml_document_append_sequence_item(&document, list, item)
             }
+            return list
         case .mapping(let pairs):
-            guard !pairs.isEmpty else {
-                self.lines.append(head + space + "{}")
-                return
+            let mapping = yaml_document_add_mapping(&document, nil, YAML_BLOCK_MAPPING_STYLE)
+            for pair in pairs {
+                let (key, value) = (
+                    Self.add(pair.key, to: &document), Self.add(pair.value, to: &document)
+                )
+                yaml_document_append_mapping_pair(&document, mapping, key, value)
             }
-            // The first field of a list item goes on the line of the dash.
-            let isListItem = head.hasSuffix("-")
-            if !head.isEmpty, !isListItem { self.lines.append(head) }
-            for (index, pair) in pairs.enumerated() {
-                guard case .scalar(let name, _) = pair.key.content else { continue }
-                let start = isListItem && index == 0 ? head + " " : Self.indentation(indent)
-                self.writeValue(
-                    pair.value, after: start + Self.inlineScalar(name) + ":", indent: indent + 1)
-            }
+            return mapping
         }
-    }
-
-    private static func indentation(_ indent: Int) -> String {
-        String(repeating: "  ", count: indent)
-    }
-
-    private static func flowSequence(_ items: [YAMLNode]) -> String? {
-        var words: [String] = []
-        for item in items {
-            guard case .scalar(let text, let isString) = item.content, !text.contains("\n") else {
-                return nil
-            }
-            words.append(isString ? Self.inlineScalar(text) : text)
-        }
-        return "[" + words.joined(separator: ", ") + "]"
     }
 
     /// Formats a string as a single-line scalar, in double quotes unless it is unambiguous without
@@ -72,7 +85,8 @@ package struct YAMLWriter {
 
     /// Returns a scalar in double quotes, with escapes for what a terminal or YAML would interpret.
     package static func doubleQuoted(_ text: String) -> String {
-        "\"" + text.unicodeScalars.map(Self.escaped).joined() + "\""
+        // A leading control character forces the style, and its escape is removed again.
+        "\"" + String(Self.write(.string("\0" + text)).unicodeScalars.dropFirst(3).dropLast())
     }
 
     private static func isPlain(_ text: String) -> Bool {
@@ -87,43 +101,5 @@ package struct YAMLWriter {
                 default: " /_.@%+=-".utf8.contains(byte)
                 }
             }
-    }
-
-    private static func escaped(_ scalar: Unicode.Scalar) -> String {
-        switch scalar.value {
-        case 0x22: "\\\""
-        case 0x5C: "\\\\"
-        case 0x0A: "\\n"
-        case 0x09: "\\t"
-        case 0...0x1F, 0x7F...0x9F: "\\x" + Self.hexadecimal(scalar.value, digits: 2)
-        case ...0xFFFF where scalar.isTerminalControl || scalar.value >= 0xFFFE:
-            "\\u" + Self.hexadecimal(scalar.value, digits: 4)
-        case _ where scalar.isTerminalControl: "\\U" + Self.hexadecimal(scalar.value, digits: 8)
-        default: String(scalar)
-        }
-    }
-
-    private static func hexadecimal(_ value: UInt32, digits: Int) -> String {
-        let text = String(value, radix: 16)
-        return String(repeating: "0", count: max(0, digits - text.utf8.count)) + text
-    }
-
-    /// Formats a multiline string as a literal block scalar (`|`), or returns `nil` if that style
-    /// could alter the text.
-    private static func blockScalar(_ text: String, indent: Int) -> String? {
-        guard text.utf8.contains(0x0A), !text.hasSuffix("\n\n") else { return nil }
-        let isPrintable = text.unicodeScalars.allSatisfy { scalar in
-            scalar == "\n" || scalar == "\t" || !Self.escaped(scalar).hasPrefix("\\")
-                || scalar == "\"" || scalar == "\\"
-        }
-        guard isPrintable else { return nil }
-        let body = text.hasSuffix("\n") ? text.dropLast() : Substring(text)
-        let lines = body.split(separator: "\n", omittingEmptySubsequences: false)
-        guard let first = lines.first, !first.isEmpty, first.first != " ", first.first != "\t",
-            lines.allSatisfy({ $0.isEmpty || !$0.allSatisfy(\.isWhitespace) })
-        else { return nil }
-        let indentation = Self.indentation(indent)
-        return (text.hasSuffix("\n") ? "|" : "|-")
-            + lines.map { $0.isEmpty ? "\n" : "\n" + indentation + $0 }.joined()
     }
 }

@@ -1,3 +1,4 @@
+internal import CHoldfastLinux
 internal import HoldfastAPI
 
 /// Formats rows of text as aligned columns, separated by two spaces and without trailing
@@ -54,7 +55,7 @@ package struct Table: Sendable {
         var widths = self.titles.map(\.count)
         for row in rows {
             for (column, text) in row.enumerated().prefix(widths.count) {
-                widths[column] = max(widths[column], text.count)
+                widths[column] = max(widths[column], text.columnCount)
             }
         }
         self.minWidths = widths
@@ -89,7 +90,7 @@ package struct Table: Sendable {
         var widths = minimums
         for row in rows {
             for (column, cell) in row.enumerated().prefix(widths.count) {
-                let count = cell.text.count
+                let count = cell.text.columnCount
                 if column == 0, let width = style.width, count > width / 3 { continue }
                 widths[column] = max(widths[column], count)
             }
@@ -124,7 +125,7 @@ package struct Table: Sendable {
 
     private func lines(of row: [Cell], _ style: TerminalStyle) -> [String] {
         guard let last = row.lastIndex(where: { !$0.text.isEmpty }) else { return [""] }
-        if last > 0, row[0].text.count > self.widths[0] {
+        if last > 0, row[0].text.columnCount > self.widths[0] {
             return [style.colorize(row[0].text, row[0].color)]
                 + self.lines(of: [""] + row.dropFirst(), style)
         }
@@ -134,7 +135,7 @@ package struct Table: Sendable {
                 .joined(separator: "  ")
         }
         let (cell, start) = (row[last], self.widths.prefix(last).reduce(0) { $0 + $1 + 2 })
-        guard let width = style.width, last > 0, start + cell.text.count > width else {
+        guard let width = style.width, last > 0, start + cell.text.columnCount > width else {
             return [line(through: last, cell)]
         }
         // If little space remains, print the last cell below its row.
@@ -155,7 +156,7 @@ package struct Table: Sendable {
     private static func wrapped(_ text: String, to width: Int) -> [String] {
         var lines: [String] = []
         for word in text.split(separator: " ", omittingEmptySubsequences: false) {
-            if let last = lines.last, last.count + 1 + word.count <= width {
+            if let last = lines.last, last.columnCount + 1 + word.columnCount <= width {
                 lines[lines.count - 1] += " " + word
             } else {
                 lines.append(String(word))
@@ -166,8 +167,18 @@ package struct Table: Sendable {
 
     private func padded(_ cell: Cell, column: Int, isLast: Bool, _ style: TerminalStyle) -> String {
         let text = style.colorize(cell.text, cell.color)
-        let space = String(repeating: " ", count: max(0, self.widths[column] - cell.text.count))
+        let space = String(
+            repeating: " ", count: max(0, self.widths[column] - cell.text.columnCount))
         if self.rightAligned.contains(self.titles[column]) { return space + text }
         return isLast ? text : text + space
+    }
+}
+
+extension StringProtocol {
+    /// The number of columns that the text takes on a terminal.
+    fileprivate var columnCount: Int {
+        self.unicodeScalars.reduce(0) {
+            $0 + ($1.isASCII ? 1 : Int(holdfast_character_width($1.value)))
+        }
     }
 }

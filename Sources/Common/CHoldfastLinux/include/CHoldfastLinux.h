@@ -790,6 +790,11 @@ int holdfast_send_to_neighbors(int fd, const struct holdfast_address *address, b
  */
 int holdfast_receive_from_neighbor(int fd, uint8_t size, uint8_t *address);
 
+/* ---- text: width.c ----------------------------------------------------------------------- */
+
+/* Returns the columns that a character takes on a terminal, or 1 if wcwidth(3) does not know. */
+int holdfast_character_width(uint32_t character);
+
 /* ---- crashes: crash.c -------------------------------------------------------------------- */
 
 /*

@@ -1,3 +1,8 @@
+import var Glibc.AF_INET
+import var Glibc.AF_INET6
+import func Glibc.inet_ntop
+import func Glibc.inet_pton
+
 /// An IPv4 or IPv6 address with a prefix length, such as `192.0.2.10/24` (RFC 4632).
 ///
 /// It stands for an address in its subnet, or for the range of all addresses with that prefix.
@@ -18,54 +23,22 @@ package struct IPPrefix: Hashable, Comparable, Sendable, CustomStringConvertible
     /// Parses an address with an optional prefix length, whose default is the whole address.
     package init?(_ text: String) {
         let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
-        guard
-            let bytes = parts[0].contains(":")
-                ? Self.parseIPv6(parts[0]) : Self.parseIPv4(parts[0]),
-            let length = parts.count == 1 ? bytes.count * 8 : Self.decimal(parts[1]).map(Int.init)
+        let isVersion6 = text.utf8.contains(UInt8(ascii: ":"))
+        var bytes = [UInt8](repeating: 0, count: isVersion6 ? 16 : 4)
+        let digits = parts.count == 1 ? "\(bytes.count * 8)" : String(parts[1])
+        // The C library would ignore everything after a NUL.
+        guard !text.utf8.contains(0),
+            inet_pton(isVersion6 ? AF_INET6 : AF_INET, String(parts[0]), &bytes) == 1,
+            let length = Int(digits), "\(length)" == digits
         else { return nil }
         self.init(bytes: bytes, length: length)
     }
 
-    /// Parses a byte without a sign or a leading zero, which other programs read as octal.
-    private static func decimal(_ text: Substring) -> UInt8? {
-        UInt8(text).flatMap { "\($0)" == text ? $0 : nil }
-    }
-
-    private static func parseIPv4(_ text: Substring) -> [UInt8]? {
-        let parts = text.split(separator: ".", omittingEmptySubsequences: false)
-        let bytes = parts.compactMap(Self.decimal)
-        return parts.count == 4 && bytes.count == 4 ? bytes : nil
-    }
-
-    /// Parses the hexadecimal forms of RFC 4291.
-    private static func parseIPv6(_ text: Substring) -> [UInt8]? {
-        var parts = text.split(separator: ":", omittingEmptySubsequences: false)
-        if text.hasPrefix("::") { parts.removeFirst() } else if text.hasPrefix(":") { return nil }
-        if text.hasSuffix("::") { parts.removeLast() } else if text.hasSuffix(":") { return nil }
-        if let gap = parts.firstIndex(of: ""), parts.count <= 8 {
-            parts.replaceSubrange(gap...gap, with: repeatElement("0", count: 9 - parts.count))
-        }
-        let groups = parts.compactMap {
-            $0.count <= 4 && $0.allSatisfy(\.isHexDigit) ? UInt16($0, radix: 16) : nil
-        }
-        return parts.count == 8 && groups.count == 8
-            ? groups.flatMap { [UInt8($0 >> 8), UInt8($0 & 0xFF)] } : nil
-    }
-
     /// The address without the prefix length, in the canonical form of RFC 5952.
     package var host: String {
-        guard self.bytes.count == 16 else {
-            return self.bytes.map { "\($0)" }.joined(separator: ".")
-        }
-        let groups = (0..<8).map {
-            String(Int(self.bytes[2 * $0]) << 8 | Int(self.bytes[2 * $0 + 1]), radix: 16)
-        }
-        let runs = groups.indices.map { $0..<$0 + groups[$0...].prefix { $0 == "0" }.count }
-        guard let gap = runs.max(by: { $0.count < $1.count }), gap.count > 1 else {
-            return groups.joined(separator: ":")
-        }
-        return groups[..<gap.lowerBound].joined(separator: ":") + "::"
-            + groups[gap.upperBound...].joined(separator: ":")
+        var text = [CChar](repeating: 0, count: 46)
+        inet_ntop(self.bytes.count == 16 ? AF_INET6 : AF_INET, self.bytes, &text, 46)
+        return String(validating: text.prefix { $0 != 0 }, as: UTF8.self) ?? ""
     }
 
     package var description: String { "\(self.host)/\(self.length)" }
