@@ -122,6 +122,7 @@ let package = Package(
         // Common: the basics of all programs.
         module("Common/HoldfastCore"),
         module("Common/HoldfastJSON", ["HoldfastCore"]),
+        module("Common/HoldfastJSONEncoder", ["HoldfastJSON"]),
         module("Common/HoldfastShell"),
         module("Common/HoldfastAddresses", ["HoldfastCore"]),
         module("Common/HoldfastSystem", ["HoldfastCore", system]),
@@ -152,6 +153,7 @@ let package = Package(
             "Consensus/HoldfastEtcd",
             [
                 "HoldfastAddresses", "HoldfastEngine", "HoldfastHandshake", "HoldfastJSON",
+                "HoldfastJSONEncoder",
                 "HoldfastStoreSettings",
                 "HoldfastSystem", nioCore,
                 nioHTTP, nioPosix, nioSSL, system,
@@ -169,7 +171,8 @@ let package = Package(
         module(
             "Cluster/HoldfastControllers",
             [
-                "HoldfastCalendar", "HoldfastCore", "HoldfastJSON", "HoldfastNode", "HoldfastPaxos",
+                "HoldfastCalendar", "HoldfastCore", "HoldfastJSON", "HoldfastJSONEncoder",
+                "HoldfastNode", "HoldfastPaxos",
                 "HoldfastRecords", "HoldfastSessions",
             ]),
         module("Cluster/HoldfastSequences", ["HoldfastCore", "HoldfastPaxos"]),
@@ -182,7 +185,7 @@ let package = Package(
                 "CHoldfastLinux", "CSystemd", "HoldfastAddresses", "HoldfastAPI",
                 "HoldfastCalendar", "HoldfastControllers", "HoldfastCore", "HoldfastDashboard",
                 "HoldfastEngine", "HoldfastEtcd", "HoldfastGuardClient", "HoldfastGuardCore",
-                "HoldfastHandshake", "HoldfastJSON",
+                "HoldfastHandshake", "HoldfastJSON", "HoldfastJSONEncoder",
                 "HoldfastLinux", "HoldfastListeners", "HoldfastNode", "HoldfastPaxos",
                 "HoldfastPostgreSQL", "HoldfastProcesses", "HoldfastRecords", "HoldfastRunCore",
                 "HoldfastSequences",
@@ -204,7 +207,7 @@ let package = Package(
             "Agent/HoldfastServer",
             [
                 "CHoldfastLinux", "HoldfastAddresses", "HoldfastAPI", "HoldfastCore",
-                "HoldfastJSON",
+                "HoldfastJSON", "HoldfastJSONEncoder",
                 "HoldfastListeners", "HoldfastRecords", "HoldfastSpec", "HoldfastSystem", nioCore,
                 nioHTTP, nioPosix, system,
             ]),
@@ -260,12 +263,16 @@ let package = Package(
         // Clients: the definition of the API, and the libraries for applications.
         module(
             "Clients/HoldfastAPI",
-            ["HoldfastAddresses", "HoldfastCalendar", "HoldfastCore", "HoldfastJSON"]),
+            [
+                "HoldfastAddresses", "HoldfastCalendar", "HoldfastCore", "HoldfastJSON",
+                "HoldfastJSONEncoder",
+            ]),
         // Its asynchronous functions run on their caller's executor.
         module(
             "Clients/Holdfast",
             [
-                "HoldfastAPI", "HoldfastCore", "HoldfastJSON", "HoldfastSystem", nioCore, nioHTTP,
+                "HoldfastAPI", "HoldfastCore", "HoldfastJSON", "HoldfastJSONEncoder",
+                "HoldfastSystem", nioCore, nioHTTP,
                 nioPosix, system,
             ],
             features: ["NonisolatedNonsendingByDefault"]),
@@ -288,7 +295,8 @@ let package = Package(
             [
                 "CHoldfastLinux", "Holdfast", "HoldfastAddresses", "HoldfastAPI",
                 "HoldfastCalendar", "HoldfastCore", "HoldfastFastPath", "HoldfastImport",
-                "HoldfastJSON", "HoldfastLinux", "HoldfastProcesses", "HoldfastRecords",
+                "HoldfastJSON", "HoldfastJSONEncoder", "HoldfastLinux", "HoldfastProcesses",
+                "HoldfastRecords",
                 "HoldfastSessions", "HoldfastShell", "HoldfastSpec", "HoldfastSystem",
                 argumentParser, nioCore, nioHTTP, nioPosix, nioSSL, system,
             ]),
@@ -307,7 +315,7 @@ let package = Package(
 
         // The tests of the modules, in the same order.
         tests("Common/HoldfastCoreTests", ["HoldfastCore"]),
-        tests("Common/HoldfastJSONTests", ["HoldfastCore", "HoldfastJSON"]),
+        tests("Common/HoldfastJSONTests", ["HoldfastCore", "HoldfastJSON", "HoldfastJSONEncoder"]),
         tests("Common/HoldfastAddressesTests", ["HoldfastAddresses", "HoldfastCore"]),
         tests("Common/HoldfastSystemTests", ["HoldfastSystem", system]),
         tests("Common/HoldfastProcessesTests", ["HoldfastProcesses", "HoldfastSystem", system]),
@@ -333,14 +341,17 @@ let package = Package(
             "Cluster/HoldfastNodeTests",
             [
                 "HoldfastAPI", "HoldfastCalendar", "HoldfastCore", "HoldfastEngine",
-                "HoldfastGuardCore", "HoldfastJSON", "HoldfastNode", "HoldfastPaxos",
-                "HoldfastRecords", "HoldfastSessions", "HoldfastSpec", "HoldfastStorage",
-                "HoldfastSimulation", "MemoryStore",
+                "HoldfastGuardCore", "HoldfastJSON", "HoldfastJSONEncoder", "HoldfastNode",
+                "HoldfastPaxos",
+                "HoldfastRecords", "HoldfastSessions", "HoldfastSimulation", "HoldfastSpec",
+                "HoldfastStorage",
+                "MemoryStore",
             ]),
         tests(
             "Cluster/HoldfastControllersTests",
             [
-                "HoldfastControllers", "HoldfastCore", "HoldfastJSON", "HoldfastNode",
+                "HoldfastControllers", "HoldfastCore", "HoldfastJSON", "HoldfastJSONEncoder",
+                "HoldfastNode",
                 "HoldfastPaxos", "HoldfastRecords", "HoldfastSessions",
             ]),
         tests(
@@ -351,7 +362,8 @@ let package = Package(
             [
                 "Holdfast", "HoldfastAddresses", "HoldfastAPI", "HoldfastAPISupport",
                 "HoldfastCalendar", "HoldfastControllers", "HoldfastCore", "HoldfastDaemon",
-                "HoldfastGuardClient", "HoldfastGuardCore", "HoldfastJSON", "HoldfastLinux",
+                "HoldfastGuardClient", "HoldfastGuardCore", "HoldfastJSON", "HoldfastJSONEncoder",
+                "HoldfastLinux",
                 "HoldfastNode",
                 "HoldfastPaxos", "HoldfastRecords", "HoldfastRunCore", "HoldfastSequences",
                 "HoldfastServer", "HoldfastSessions", "HoldfastSpec", "HoldfastStorage", logging,
@@ -361,6 +373,7 @@ let package = Package(
             "Agent/HoldfastSpecTests",
             [
                 "HoldfastAddresses", "HoldfastAPI", "HoldfastCore", "HoldfastJSON",
+                "HoldfastJSONEncoder",
                 "HoldfastRecords", "HoldfastSessions", "HoldfastShell", "HoldfastSpec",
                 "HoldfastStoreSettings",
             ]),
@@ -390,7 +403,8 @@ let package = Package(
             "Clients/HoldfastAPITests",
             [
                 "HoldfastAddresses", "HoldfastAPI", "HoldfastAPISupport", "HoldfastCore",
-                "HoldfastDaemon", "HoldfastJSON", "HoldfastNode", "HoldfastRecords",
+                "HoldfastDaemon", "HoldfastJSON", "HoldfastJSONEncoder", "HoldfastNode",
+                "HoldfastRecords",
                 "HoldfastServer", "HoldfastSpec", nioCore, nioEmbedded, nioHTTP, nioPosix,
             ]),
         tests(
@@ -403,7 +417,8 @@ let package = Package(
             "CommandLine/HoldfastCommandTests",
             [
                 "HoldfastAddresses", "HoldfastAPI", "HoldfastAPISupport", "HoldfastCommand",
-                "HoldfastCore", "HoldfastGuardCore", "HoldfastJSON", "HoldfastLinux",
+                "HoldfastCore", "HoldfastGuardCore", "HoldfastJSON", "HoldfastJSONEncoder",
+                "HoldfastLinux",
                 "HoldfastRecords", "HoldfastServer", "HoldfastSpec", nioHTTP, nioPosix,
             ]),
         tests(
@@ -421,7 +436,8 @@ let package = Package(
             "GoldenTests",
             [
                 "CSQLite", "HoldfastAPI", "HoldfastControllers", "HoldfastCore", "HoldfastDaemon",
-                "HoldfastGuard", "HoldfastGuardCore", "HoldfastJSON", "HoldfastLinux",
+                "HoldfastGuard", "HoldfastGuardCore", "HoldfastJSON", "HoldfastJSONEncoder",
+                "HoldfastLinux",
                 "HoldfastNode", "HoldfastPaxos", "HoldfastPostgreSQL", "HoldfastRecords",
                 "HoldfastSequences",
                 "HoldfastServer", "HoldfastSessions", "HoldfastSimulation", "HoldfastSpec",
@@ -450,7 +466,8 @@ let package = Package(
             "HoldfastAPISupport",
             [
                 "HoldfastAPI", "HoldfastCore", "HoldfastDaemon", "HoldfastGuardCore",
-                "HoldfastJSON", "HoldfastLinux", "HoldfastNode", "HoldfastRecords",
+                "HoldfastJSON", "HoldfastJSONEncoder", "HoldfastLinux", "HoldfastNode",
+                "HoldfastRecords",
                 "HoldfastServer", "HoldfastSessions", "HoldfastSpec", "HoldfastStorage", logging,
                 nioCore, nioEmbedded, nioPosix,
             ], path: "Tests/Support/API"),
@@ -468,6 +485,7 @@ let package = Package(
             "ClusterHarness",
             [
                 "Holdfast", "HoldfastAPI", "HoldfastCommand", "HoldfastCore", "HoldfastJSON",
+                "HoldfastJSONEncoder",
                 "HoldfastLinux", "HoldfastSpec", "TestSupport",
             ], path: "Tests/Support/ClusterHarness"),
     ]

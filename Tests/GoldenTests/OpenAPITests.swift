@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastAPI
 import HoldfastJSON
+import HoldfastJSONEncoder
 import Testing
 
 @testable import HoldfastServer

@@ -1,5 +1,6 @@
 import HoldfastCore
 import HoldfastJSON
+import HoldfastJSONEncoder
 
 @testable import HoldfastControllers
 @testable import HoldfastRecords

@@ -1,6 +1,7 @@
 internal import Glibc
 package import HoldfastAPI
 internal import HoldfastJSON
+internal import HoldfastJSONEncoder
 package import HoldfastListeners
 package import NIOCore
 internal import NIOPosix

@@ -21,7 +21,7 @@ package enum JSON: Hashable, Sendable {
     case array([JSON])
     /// A JSON object.
     ///
-    /// Its field names are unique when compared byte by byte.
+    /// Its field names are unique, even after Unicode normalization.
     case object([Field])
 }
 
@@ -49,14 +49,5 @@ extension JSON {
     /// - Throws: `JSONError` with the location of the first error if the text is not valid JSON.
     package init(parsing bytes: [UInt8]) throws(JSONError) {
         self = try JSONParser.parse(bytes)
-    }
-
-    /// Returns the value as UTF-8 encoded JSON text.
-    ///
-    /// Fields are sorted by name, so that equal values produce identical text. With `pretty`, the
-    /// text is indented over several lines.
-    package func serialized(pretty: Bool = false) -> [UInt8] {
-        // Encoding fails only for infinite numbers, which `encode(to:)` never produces.
-        (try? Self.encode(self, pretty: pretty)) ?? []
     }
 }

@@ -104,7 +104,7 @@ struct JSONParser {
     private mutating func parseObject(depth: Int) throws(ParseError) -> [JSON.Field] {
         try self.expect("{")
         var fields: [JSON.Field] = []
-        var names: Set<ByteEqualString> = []
+        var names: Set<String> = []
         self.skipWhitespace()
         if self.consume("}") { return fields }
         repeat {
@@ -128,13 +128,13 @@ struct JSONParser {
     }
 
     private static func isUnique(
-        _ name: String, among fields: [JSON.Field], _ names: inout Set<ByteEqualString>
+        _ name: String, among fields: [JSON.Field], _ names: inout Set<String>
     ) -> Bool {
         guard fields.count >= Self.linearSearchLimit else {
-            return !fields.contains { ByteEqualString($0.name) == ByteEqualString(name) }
+            return !fields.contains { $0.name == name }
         }
-        if names.isEmpty { names = Set(fields.map { ByteEqualString($0.name) }) }
-        return names.insert(ByteEqualString(name)).inserted
+        if names.isEmpty { names = Set(fields.map(\.name)) }
+        return names.insert(name).inserted
     }
 
     private mutating func parseArray(depth: Int) throws(ParseError) -> [JSON] {

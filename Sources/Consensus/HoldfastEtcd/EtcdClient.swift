@@ -1,5 +1,6 @@
 package import HoldfastEngine
 import HoldfastJSON
+import HoldfastJSONEncoder
 package import HoldfastStoreSettings
 package import NIOCore
 

@@ -1,6 +1,7 @@
 import FoundationEssentials
 import HoldfastAPI
 import HoldfastJSON
+import HoldfastJSONEncoder
 import HoldfastRecords
 import HoldfastSpec
 import Testing

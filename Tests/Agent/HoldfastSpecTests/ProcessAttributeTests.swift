@@ -2,6 +2,7 @@ import FoundationEssentials
 import HoldfastAPI
 import HoldfastCore
 import HoldfastJSON
+import HoldfastJSONEncoder
 import HoldfastRecords
 import HoldfastSpec
 import Testing

@@ -1,6 +1,7 @@
 import HoldfastAPI
 import HoldfastCore
 import HoldfastJSON
+import HoldfastJSONEncoder
 import HoldfastRecords
 import HoldfastSpec
 import Testing

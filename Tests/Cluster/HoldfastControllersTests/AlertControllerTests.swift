@@ -1,6 +1,7 @@
 import HoldfastControllers
 import HoldfastCore
 import HoldfastJSON
+import HoldfastJSONEncoder
 import HoldfastNode
 import HoldfastPaxos
 import HoldfastRecords

@@ -1,4 +1,5 @@
 import HoldfastJSON
+import HoldfastJSONEncoder
 import Testing
 
 @Suite("Codable support for JSON")

@@ -1,5 +1,6 @@
 import HoldfastCore
 import HoldfastJSON
+import HoldfastJSONEncoder
 import Testing
 
 /// Checks that no input crashes the JSON parser, and that any accepted input survives a round trip.

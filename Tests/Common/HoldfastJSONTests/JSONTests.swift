@@ -1,4 +1,5 @@
 import HoldfastJSON
+import HoldfastJSONEncoder
 import Testing
 
 @Suite("JSON")
@@ -67,14 +68,15 @@ struct JSONTests {
         #expect(failure?.description == message)
     }
 
-    @Test("Canonically equivalent Unicode strings are different field names")
-    func namesAreNotNormalized() throws {
-        let text = "{\"\u{E4}\":1,\"a\u{308}\":2}"
-        guard case .object(let fields) = try JSON(parsing: Array(text.utf8)) else {
-            Issue.record("expected an object")
-            return
+    @Test("Names that differ only in normalization are rejected, not merged")
+    func equivalentNames() {
+        #expect(throws: JSONError.self) {
+            try JSON(parsing: Array("{\"\u{E4}\":1,\"a\u{308}\":2}".utf8))
         }
-        #expect(fields.map(\.value) == [.number("1"), .number("2")])
+        #expect(throws: JSONError.self) {
+            try JSON.encode(
+                JSON.object([.init("\u{E4}", .null), .init("a\u{308}", .null)]), pretty: false)
+        }
     }
 
     @Test("A string with control and non-ASCII characters survives a round trip")
@@ -82,20 +84,6 @@ struct JSONTests {
         let text = String(String.UnicodeScalarView((0..<0x250).compactMap(Unicode.Scalar.init)))
         let value = JSON.object([.init(text, .string(text))])
         #expect(try JSON(parsing: value.serialized()) == value)
-    }
-
-    @Test("Output keeps names that differ only in normalization", arguments: [false, true])
-    func equivalentNamesInOutput(pretty: Bool) throws {
-        let names = ["K", "a\u{308}", "\u{E4}", "\u{E4}a", "\u{212A}", "\u{212A}\0\u{FFFF}1"]
-        let values = JSON.array([.string("\0\u{FFFF}1"), .string("\0\u{FFFF}1\": ")])
-        let text = JSON.object(names.reversed().map { .init($0, values) }).serialized(
-            pretty: pretty)
-        guard case .object(let fields) = try JSON(parsing: text) else {
-            Issue.record("expected an object")
-            return
-        }
-        #expect(fields.allSatisfy { $0.value == values })
-        #expect(Set(fields.map { Array($0.name.utf8) }) == Set(names.map { Array($0.utf8) }))
     }
 
     @Test("A number keeps its value in output, in the shortest notation")

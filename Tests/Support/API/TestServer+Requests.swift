@@ -2,6 +2,7 @@ internal import Glibc
 package import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastJSON
+internal import HoldfastJSONEncoder
 
 /// A minimal blocking HTTP client, which shares no code with the client library.
 extension TestServer {

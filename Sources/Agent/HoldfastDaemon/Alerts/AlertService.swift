@@ -2,6 +2,7 @@ import HoldfastAPI
 import HoldfastControllers
 import HoldfastCore
 import HoldfastJSON
+import HoldfastJSONEncoder
 import HoldfastNode
 import HoldfastRecords
 import HoldfastServer

@@ -1,6 +1,7 @@
 internal import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastJSON
+internal import HoldfastJSONEncoder
 internal import HoldfastListeners
 internal import NIOCore
 

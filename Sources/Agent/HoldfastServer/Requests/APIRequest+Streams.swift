@@ -1,5 +1,6 @@
 package import HoldfastAPI
 internal import HoldfastJSON
+internal import HoldfastJSONEncoder
 package import NIOCore
 
 /// Streamed responses.

@@ -1,6 +1,7 @@
 package import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastJSON
+internal import HoldfastJSONEncoder
 internal import NIOCore
 internal import NIOPosix
 

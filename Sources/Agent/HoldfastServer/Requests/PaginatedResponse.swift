@@ -1,6 +1,7 @@
 package import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastJSON
+internal import HoldfastJSONEncoder
 
 extension APIRequest where Response: Page {
     /// Sends the requested range of a list, which `fetch` provides one page at a time.

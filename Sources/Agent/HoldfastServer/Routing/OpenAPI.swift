@@ -1,6 +1,7 @@
 internal import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastJSON
+internal import HoldfastJSONEncoder
 internal import HoldfastRecords
 
 /// Generates the OpenAPI 3.1 description of the API from its endpoints.

@@ -1,6 +1,7 @@
 public import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastJSON
+internal import HoldfastJSONEncoder
 
 extension HoldfastClient {
     /// Starts a deployment that creates or updates jobs, and restarts those whose definition has changed.

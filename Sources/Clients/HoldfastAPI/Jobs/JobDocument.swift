@@ -1,4 +1,5 @@
 package import HoldfastJSON
+import HoldfastJSONEncoder
 
 /// A job definition, which has the same fields as a job in a jobs file.
 ///

@@ -1,5 +1,6 @@
 import HoldfastCore
 import HoldfastJSON
+import HoldfastJSONEncoder
 import HoldfastRecords
 
 /// Stores the problems of this host in an internal entry, from which the voters send alerts.

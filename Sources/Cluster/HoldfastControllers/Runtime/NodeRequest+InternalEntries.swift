@@ -1,5 +1,6 @@
 package import HoldfastCore
 import HoldfastJSON
+import HoldfastJSONEncoder
 package import HoldfastNode
 package import HoldfastRecords
 

@@ -1,5 +1,6 @@
 package import HoldfastCore
 import HoldfastJSON
+import HoldfastJSONEncoder
 package import HoldfastRecords
 
 /// The replicated state of an agreed sequence, stored as JSON in an internal entry that users

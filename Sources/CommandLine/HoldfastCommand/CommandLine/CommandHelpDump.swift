@@ -39,13 +39,17 @@ struct CommandHelpDump: Decodable {
     /// Returns the outline of the root command, restricted to the subcommand `name` if that
     /// subcommand exists.
     ///
-    /// - Throws: `JSONError` if ArgumentParser has changed the format of its help dump.
-    static func load(only name: String? = nil) throws(JSONError) -> CommandHelpDump {
+    /// It stops the program if ArgumentParser has changed the format of its help dump, because no command line could be
+    /// checked.
+    static func load(only name: String? = nil) -> CommandHelpDump {
         // Dumping all commands takes 50 times as long as dumping one.
         let selected = HoldfastCommand.configuration.subcommands.first { $0._commandName == name }
-        var outline = try JSON.decode(
-            Root.self, from: (selected ?? HoldfastCommand.self)._dumpHelp().utf8
-        ).command
+        let dump = (selected ?? HoldfastCommand.self)._dumpHelp()
+        guard var outline = try? JSON.decode(Root.self, from: dump.utf8).command else {
+            preconditionFailure(
+                "cannot read ArgumentParser's help dump; build with the version in units/dependencies.txt"
+            )
+        }
         guard selected != nil else { return outline }
         outline.subcommands?.removeAll { $0.commandName == "help" }
         return CommandHelpDump(commandName: "holdfast", subcommands: [outline])

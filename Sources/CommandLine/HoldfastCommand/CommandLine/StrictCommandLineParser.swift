@@ -137,7 +137,7 @@ struct StrictCommandLineParser {
 
     /// The innermost command that the words name.
     private var command: CommandHelpDump? {
-        let root = try? CommandHelpDump.load(only: self.words.first)
+        let root: CommandHelpDump? = CommandHelpDump.load(only: self.words.first)
         return self.words.prefix { $0 != "--" }.reduce(root) { $0?.subcommand($1) ?? $0 }
     }
 
@@ -146,7 +146,7 @@ struct StrictCommandLineParser {
     /// Returns the first usage error that ArgumentParser would miss or describe poorly, if there is
     /// one.
     private func findUsageError() -> CommandFailure? {
-        guard var command = try? CommandHelpDump.load(only: self.words.first) else { return nil }
+        var command = CommandHelpDump.load(only: self.words.first)
         var path: [String] = []
         var seen: Set<String> = []
         var positionals: [String] = []
@@ -285,7 +285,7 @@ struct StrictCommandLineParser {
     private func withKeyFirst() -> [String]? {
         guard let terminator = self.words.firstIndex(of: "--"),
             let name = self.words.first, terminator + 1 < self.words.endIndex,
-            (try? CommandHelpDump.load(only: self.words.first))?.subcommand(name)?.takesCommand
+            CommandHelpDump.load(only: self.words.first).subcommand(name)?.takesCommand
                 == true
         else { return nil }
         let key = self.words[terminator + 1]

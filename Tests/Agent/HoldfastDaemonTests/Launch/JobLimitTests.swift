@@ -4,6 +4,7 @@ import HoldfastAPISupport
 import HoldfastCore
 import HoldfastGuardCore
 import HoldfastJSON
+import HoldfastJSONEncoder
 import HoldfastNode
 import HoldfastPaxos
 import HoldfastRecords

@@ -3,6 +3,7 @@ import HoldfastAPI
 import HoldfastAPISupport
 import HoldfastCore
 import HoldfastJSON
+import HoldfastJSONEncoder
 import HoldfastNode
 import HoldfastRecords
 import HoldfastServer

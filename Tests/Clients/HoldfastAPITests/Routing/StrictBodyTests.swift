@@ -1,6 +1,7 @@
 import HoldfastAPI
 import HoldfastAPISupport
 import HoldfastJSON
+import HoldfastJSONEncoder
 import Testing
 
 /// Checks that the API rejects an unknown or mistyped body field by name and changes nothing.

@@ -2,6 +2,7 @@ import Foundation
 import HoldfastAPI
 import HoldfastCore
 import HoldfastJSON
+import HoldfastJSONEncoder
 import HoldfastPaxos
 import HoldfastRecords
 import HoldfastSpec

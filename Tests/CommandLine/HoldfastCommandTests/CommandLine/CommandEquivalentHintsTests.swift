@@ -32,7 +32,7 @@ struct CommandEquivalentHintsTests {
 
     @Test("Every suggested command parses, and no hint shadows a real command")
     func hintTableIsValid() throws {
-        let root = try CommandHelpDump.load()
+        let root = CommandHelpDump.load()
         for command in CommandEquivalentHints.commands {
             #expect(Self.hint(command.usage) == nil, "\(command.usage)")
             for guess in command.foreignNames {

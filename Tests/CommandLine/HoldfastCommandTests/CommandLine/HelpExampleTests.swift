@@ -6,7 +6,7 @@ import Testing
 struct HelpExampleTests {
     @Test("Every command has examples, and each example parses")
     func examplesParse() throws {
-        Self.checkExamples(try CommandHelpDump.load(), path: [])
+        Self.checkExamples(CommandHelpDump.load(), path: [])
     }
 
     @Test("The holdfast invocations in a shell line are extracted correctly")

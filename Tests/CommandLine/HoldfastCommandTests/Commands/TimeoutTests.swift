@@ -10,7 +10,7 @@ import Testing
 struct TimeoutTests {
     /// A command line for each `--timeout` and `--time-limit` option.
     static func commandLines() throws -> [[String]] {
-        Self.commandLines(of: try CommandHelpDump.load(), path: []) + [
+        Self.commandLines(of: CommandHelpDump.load(), path: []) + [
             ["stop", "k", "l", "m", "--timeout", "2s"],
             ["lock", "k", "--break", "--timeout", "2s"],
             ["run-now", "k", "--wait", "--timeout", "2s"], ["run-now", "k", "--wait", "2s"],

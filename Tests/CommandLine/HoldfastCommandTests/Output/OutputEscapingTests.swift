@@ -3,6 +3,7 @@ import HoldfastAPISupport
 import HoldfastCommand
 import HoldfastCore
 import HoldfastJSON
+import HoldfastJSONEncoder
 import HoldfastRecords
 import HoldfastSpec
 import Testing

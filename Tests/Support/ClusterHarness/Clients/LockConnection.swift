@@ -1,6 +1,7 @@
 import Glibc
 import HoldfastAPI
 import HoldfastJSON
+import HoldfastJSONEncoder
 
 /// A client connection that requests one lock, receives its updates, and holds the lock while it is
 /// open.

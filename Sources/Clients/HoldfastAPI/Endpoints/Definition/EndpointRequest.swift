@@ -1,5 +1,6 @@
 internal import HoldfastCore
 package import HoldfastJSON
+internal import HoldfastJSONEncoder
 
 /// A client's request to an endpoint, from which it reads the method, the target and the body.
 ///
