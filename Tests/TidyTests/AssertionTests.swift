@@ -1,6 +1,6 @@
 import Testing
 
-/// Checks that protocol.md says correctly where each rule is asserted.
+/// Checks that the specification says correctly where each rule is asserted.
 @Suite("Assertions of protocol rules")
 struct AssertionTests {
     /// Returns the assertions of each rule in the sources, in the form "Stops in File.swift".
@@ -31,8 +31,8 @@ struct AssertionTests {
     @Test("Every rule lists exactly the files that assert it, or says why none does")
     func documentedAssertions() throws {
         var assertions = try Self.assertions()
-        let page = try SourceFile.text(of: DeveloperDocumentationTests.protocolPage)
-        for section in page.components(separatedBy: "\n### ").dropFirst() {
+        let page = try DeveloperDocumentationTests.rules()
+        for section in page.components(separatedBy: "\n## ").dropFirst() {
             // The simulator checks the I rules.
             guard let rule = section.prefixMatch(of: /([A-HJ-Z]\d+):/)?.1 else { continue }
             let paragraph = section.components(separatedBy: "\n\n").first {

@@ -6,12 +6,19 @@ import Testing
 struct DeveloperDocumentationTests {
     static let protocolPage = "Sources/Documentation/internals/protocol.md"
     static let overviewPage = "Sources/Documentation/internals/README.md"
-    static let pages = [protocolPage, overviewPage, ".github/CONTRIBUTING.md", "Tests/README.md"]
+    static let rulePages = (try? Self.files(in: "Sources/Documentation/internals/rules")) ?? []
+    static let pages =
+        rulePages + [protocolPage, overviewPage, ".github/CONTRIBUTING.md", "Tests/README.md"]
 
-    @Test("Every cited rule has a heading in protocol.md, and every heading is cited")
+    /// Returns the text of all rules.
+    static func rules() throws -> String {
+        try Self.rulePages.map { try SourceFile.text(of: $0) }.joined(separator: "\n")
+    }
+
+    @Test("Every cited rule has a heading, and every heading is cited")
     func ruleCitations() throws {
-        let headings = try SourceFile.text(of: Self.protocolPage)
-            .matches(of: /\n### ([A-Z][0-9]+):/).map { String($0.1) }
+        let headings = try Self.rules()
+            .matches(of: /\n## ([A-Z][0-9]+):/).map { String($0.1) }
         #expect(Set(headings).count == headings.count, "a rule has two headings")
         var cited: [String: String] = [:]
         for path in try ["Sources", "Tests/Support"].flatMap(Self.files)

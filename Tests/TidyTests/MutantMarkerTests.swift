@@ -24,8 +24,8 @@ struct MutantMarkerTests {
         for (name, location) in markers where !mutants.contains(name) {
             Issue.record("\(location): Tests/ReleaseGate/Mutants/Mutant.swift has no \(name)")
         }
-        let rules = try SourceFile.text(of: "Sources/Documentation/internals/protocol.md")
-            .matches(of: /### (\w+):/).map { String($0.1) }
+        let rules = try DeveloperDocumentationTests.rules()
+            .matches(of: /## (\w+):/).map { String($0.1) }
         let testSources = try SourceFile.names(in: "Tests/ReleaseGate/Mutants").filter {
             $0.contains("+")
         }
@@ -35,7 +35,7 @@ struct MutantMarkerTests {
             #expect(markers[mutant] != nil, "no marker in the sources names \(mutant)")
             #expect(tested.contains(mutant), "\(mutant) has no test in Tests/ReleaseGate/Mutants")
             let rule = try #require(mutant.prefixMatch(of: /[a-z]\d+/)?.0.uppercased())
-            #expect(rules.contains(rule), "\(mutant) does not start with a rule of protocol.md")
+            #expect(rules.contains(rule), "\(mutant) does not start with a rule")
         }
     }
 

@@ -1,4 +1,4 @@
-/// A broken rule of `internals/protocol.md`, which is always a bug in Holdfast.
+/// A broken rule of `internals/rules`, which is always a bug in Holdfast.
 ///
 /// The state machines assert their rules in every build, in one of two ways:
 ///

@@ -1,4 +1,4 @@
-/// A violated invariant, identified by its number in `Documentation/internals/protocol.md`.
+/// A violated invariant, identified by its number in `Documentation/internals/rules`.
 package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
     package enum Rule: String, Hashable, Sendable, CaseIterable {
         case mutualExclusion = "I1"
