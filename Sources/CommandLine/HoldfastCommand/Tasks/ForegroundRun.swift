@@ -130,7 +130,8 @@ final class ForegroundRun: Sendable {
             let elapsed = start.duration(to: .now)
             // A host has claimed the job in time, and the agent still responds.
             if hasStarted { CommandDeadline.extend(toLeave: .zero) }
-            if document.desiredState == .running,
+            // After the stop, that state belongs to the run of another client.
+            if document.desiredState == .running, !self.hasAcceptedStop.load(ordering: .relaxed),
                 isInterrupted
                     || !hasStarted
                         && (elapsed > self.startTimeout || CommandDeadline.remaining == .zero)
