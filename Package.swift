@@ -344,8 +344,7 @@ let package = Package(
                 "HoldfastGuardCore", "HoldfastJSON", "HoldfastJSONEncoder", "HoldfastNode",
                 "HoldfastPaxos",
                 "HoldfastRecords", "HoldfastSessions", "HoldfastSimulation", "HoldfastSpec",
-                "HoldfastStorage",
-                "MemoryStore",
+                "HoldfastStorage", "MemoryGuard", "MemoryStore",
             ]),
         tests(
             "Cluster/HoldfastControllersTests",
@@ -450,6 +449,8 @@ let package = Package(
         // The simulator, the harnesses and the tools that tests start. They are not shipped.
         module(
             "MemoryStore", ["HoldfastCore", "HoldfastEngine"], path: "Tests/Support/MemoryStore"),
+        module(
+            "MemoryGuard", ["HoldfastCore", "HoldfastGuardCore"], path: "Tests/Support/MemoryGuard"),
         module("HoldfastLinearizability", path: "Tests/Support/Linearizability"),
         module(
             "HoldfastSimulation",
@@ -468,8 +469,8 @@ let package = Package(
                 "HoldfastAPI", "HoldfastCore", "HoldfastDaemon", "HoldfastGuardCore",
                 "HoldfastJSON", "HoldfastJSONEncoder", "HoldfastLinux", "HoldfastNode",
                 "HoldfastRecords",
-                "HoldfastServer", "HoldfastSessions", "HoldfastSpec", "HoldfastStorage", logging,
-                nioCore, nioEmbedded, nioPosix,
+                "HoldfastServer", "HoldfastSessions", "HoldfastSpec", "HoldfastStorage",
+                "MemoryGuard", logging, nioCore, nioEmbedded, nioPosix,
             ], path: "Tests/Support/API"),
         tool("holdfast-recorder", path: "Tests/Support/holdfast-recorder"),
         module("TestSupport", path: "Tests/Support/Common"),
@@ -491,7 +492,7 @@ let package = Package(
     ]
 )
 
-// `Tests/gate` sets this variable. It adds the targets of the release gate and changes no others.
+// `Tests/gate` sets this variable. It adds the targets of the release gate and changes no shipped target.
 if Context.environment["HOLDFAST_GATE"] != nil {
     package.targets += [
         module(
@@ -559,11 +560,22 @@ if Context.environment["HOLDFAST_GATE"] != nil {
         tool(
             "holdfast-benchmark",
             [
-                "Holdfast", "HoldfastAPI", "HoldfastCommand", "HoldfastCore", "HoldfastGuardClient",
+                "ClusterHarness", "Holdfast", "HoldfastAPI", "HoldfastCommand", "HoldfastCore",
+                "HoldfastGuardClient",
                 "HoldfastGuardCore", "HoldfastJSON", "HoldfastLinux", "HoldfastRunCore",
                 "HoldfastSpec",
             ], path: "Tests/Benchmark", exclude: ["README.md"]),
     ]
+    // The benchmark starts its servers with the harness of the tests, and Swift Testing has no static library.
+    for target in package.targets
+    where ["TestSupport", "ClusterHarness", "holdfast-benchmark"].contains(target.name) {
+        let flags = target.type == .executable ? [] : ["-Onone", "-enable-testing"]
+        target.swiftSettings =
+            settings + [.unsafeFlags(flags + ["-no-static-stdlib"], .when(configuration: .release))]
+        target.linkerSettings = [
+            .unsafeFlags(["-no-static-stdlib"], .when(configuration: .release))
+        ]
+    }
 }
 
 // `Tests/Scripts/build-tests` sets this variable to a comma-separated list of test targets. Only

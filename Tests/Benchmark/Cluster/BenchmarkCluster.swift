@@ -4,14 +4,18 @@ import HoldfastCommand
 import HoldfastCore
 import HoldfastSpec
 
+@testable import ClusterHarness
+
 /// A cluster on the loopback interface.
 ///
 /// The hosts run as they would on separate machines, except that they share one disk.
 final class BenchmarkCluster {
     let directory: String
     let leaseSeconds: Double
-    let hosts: [BenchmarkHost]
+    let hosts: [TestHost]
     let startPipe: JobStartPipe
+    /// The port of the first host's dashboard.
+    let dashboardPort: UInt16
     /// The value of `engine` in the host configurations.
     private let engine: String
 
@@ -22,39 +26,36 @@ final class BenchmarkCluster {
     ) throws {
         let cluster = try BenchmarkCluster(directory, leaseSeconds: leaseSeconds, engine, size)
         // The voters stop last, so that the other hosts can release their leases.
-        defer { for host in cluster.hosts.reversed() { host.stop() } }
+        defer { for host in cluster.hosts.reversed() { _ = try? host.stop() } }
         for host in cluster.hosts { try host.start() }
         try cluster.bootstrap()
         for host in cluster.hosts { try cluster.waitUntilServing(host) }
         try body(cluster)
     }
 
-    private init(_ directory: String, leaseSeconds: Double, _ engine: String, _ size: Int)
-        throws(BenchmarkError)
-    {
-        guard mkdir(directory, 0o755) == 0 else { throw .system("make \(directory)") }
+    private init(_ directory: String, leaseSeconds: Double, _ engine: String, _ size: Int) throws {
+        // The guards' names, and thus their cgroups, are derived from the last component.
+        let scratch = try ScratchDirectory(creating: "\(directory)-hfb\(getpid())")
+        let directory = scratch.path
         self.directory = directory
         self.leaseSeconds = leaseSeconds
         self.engine = engine
         self.startPipe = try JobStartPipe(directory + "/signposts")
-        var hosts: [BenchmarkHost] = []
-        let ports = try PortAllocator.allocate(2 * size)
-        for index in 0..<size {
-            hosts.append(
-                try BenchmarkHost(
-                    "h\(index + 1)", in: directory, port: ports[index],
-                    dashboardPort: ports[size + index]))
+        self.dashboardPort = try FreePorts.find(1)[0]
+        self.hosts = try FreePorts.find(size).enumerated().map {
+            let host = try TestHost("h\($0 + 1)", in: scratch, port: $1, users: .single(nil))
+            host.programs = (BenchmarkExecutables.agent, BenchmarkExecutables.guardProgram)
+            return host
         }
-        self.hosts = hosts
         for host in hosts { try self.configure(host) }
     }
 
-    private func configure(_ host: BenchmarkHost) throws(BenchmarkError) {
+    private func configure(_ host: TestHost) throws(BenchmarkError) {
         let text = """
             name: \(host.name)
             listen: 127.0.0.1:\(host.port)
-            \(getuid() == 0 ? "users: any" : "")
-            http: 127.0.0.1:\(host.dashboardPort)
+            guard_socket: \(host.guardSocket)
+            \(host === self.hosts[0] ? "http: 127.0.0.1:\(self.dashboardPort)" : "")
             lease: {term: \(Int(self.leaseSeconds))s}
             engine: \(self.engine)
 
@@ -64,30 +65,25 @@ final class BenchmarkCluster {
 
     private func bootstrap() throws {
         let first = self.hosts[0]
-        for host in self.hosts {
-            try BenchmarkClock.wait(20, until: "the agent of \(host.name) answers") {
-                (try? host.api.send(.status)) != nil
-            }
-        }
+        for host in self.hosts { try host.waitUntilResponding() }
         try first.api.send(EndpointRequest(.createCluster).with(.newClusterName, "benchmark"))
-        for host in self.hosts.dropFirst() {
-            try host.api.send(
-                EndpointRequest(.join).with(.invitation, text: first.api.send(.invite).invitation))
-        }
+        for host in self.hosts.dropFirst() { try host.join(first) }
         try BenchmarkClock.wait(30, until: "the voters are chosen") {
             (try? first.api.send(.listVoters).voters.count) ?? 0
                 >= (self.engine == "builtin" ? 3 : 1)
         }
     }
 
-    func waitUntilServing(_ host: BenchmarkHost) throws(BenchmarkError) {
+    func waitUntilServing(_ host: TestHost) throws(BenchmarkError) {
         try BenchmarkClock.wait(3 * self.leaseSeconds + 20, until: "\(host.name) serves") {
-            host.isServing || !host.isAlive
+            host.isServing || host.agent?.isAlive != true
         }
-        guard host.isAlive else { throw BenchmarkError("\(host.name) exited; see its logs") }
+        guard host.agent?.isAlive == true else {
+            throw BenchmarkError("\(host.name) exited; see its logs")
+        }
     }
 
-    func host(_ name: String) throws(BenchmarkError) -> BenchmarkHost {
+    func host(_ name: String) throws(BenchmarkError) -> TestHost {
         guard let host = self.hosts.first(where: { $0.name == name }) else {
             throw BenchmarkError("there is no host '\(name)'")
         }
@@ -120,9 +116,9 @@ final class BenchmarkCluster {
         let (file, log) = (self.directory + "/jobs.yaml", self.directory + "/apply.log")
         try BenchmarkExecutables.write("version: 1\n\(sections)\n", to: file)
         let command = [
-            BenchmarkExecutables.cli, "apply", "--socket", self.hosts[0].socketPath, file,
+            BenchmarkExecutables.cli, "apply", "--socket", self.hosts[0].socket, file,
         ]
-        guard try SpawnedProcess.run(command, output: log) == 0 else {
+        guard try ChildProcess.run(command, output: log) == .exited(0) else {
             throw BenchmarkError("apply failed: \(try ProcessMetrics.read(log).suffix(500))")
         }
     }
@@ -134,5 +130,12 @@ final class BenchmarkCluster {
         for row in result.results where row.outcome != .created {
             throw BenchmarkError("'\(row.key)' was not created: \(row.outcome) \(row.error ?? "")")
         }
+    }
+}
+
+extension TestHost {
+    /// Returns the resident set size of the agent, in megabytes.
+    func agentResidentMegabytes() throws(BenchmarkError) -> Double {
+        try ProcessMetrics.memoryKilobytes(self.agent?.processID ?? 0, "Rss") / 1000
     }
 }

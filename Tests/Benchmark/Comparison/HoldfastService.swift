@@ -29,9 +29,10 @@ struct HoldfastService: CoordinationService {
         private let releasing: BlockingHTTPConnection
         private var id = ""
 
-        init(_ key: String, socket: String, holder: Int32) throws {
+        init(_ key: String, socket: String, holder: Int32, onLost: String) throws {
             self.path = "/v1/locks/\(key)"
-            self.body = Array(#"{"pid":\#(holder),"scope":"connection"}"#.utf8)
+            self.body = Array(
+                #"{"pid":\#(holder),"scope":"connection","on_lost":"\#(onLost)"}"#.utf8)
             self.holding = try BlockingHTTPConnection(unixSocket: socket)
             self.releasing = try BlockingHTTPConnection(unixSocket: socket)
         }
@@ -68,13 +69,15 @@ struct HoldfastService: CoordinationService {
     let holder: Int32
     /// A running job, which `readCommand` looks up.
     let job: String
+    /// What happens to a lock's holder when its host loses the lease.
+    var onLost = "kill"
 
     func valueClient(_ number: Int) throws -> any ValueClient {
         Values(connection: try BlockingHTTPConnection(unixSocket: self.sockets[number % 3]))
     }
 
     func lockClient(_ number: Int, key: String) throws -> any LockClient {
-        try Lock(key, socket: self.sockets[number % 3], holder: self.holder)
+        try Lock(key, socket: self.sockets[number % 3], holder: self.holder, onLost: self.onLost)
     }
 
     var readCommand: [String] { self.command("whereis", self.job) }

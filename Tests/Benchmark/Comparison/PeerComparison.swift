@@ -2,6 +2,8 @@ import Glibc
 import HoldfastAPI
 import HoldfastCommand
 
+@testable import ClusterHarness
+
 /// Compares Holdfast with etcd, runit and xargs.
 ///
 /// In each round, both sides run every workload, and the side that goes first alternates. Load on
@@ -22,13 +24,13 @@ enum PeerComparison {
     private static let taskCount = 400
 
     static func measure(_ cluster: BenchmarkCluster, _ report: inout BenchmarkReport) throws {
-        let holder = try SpawnedProcess(["/bin/sleep", "3600"], output: "/dev/null")
+        let holder = try ChildProcess(["/bin/sleep", "3600"], output: "/dev/null")
         defer { holder.kill() }
         try cluster.createJobs(["found"], try cluster.job())
         _ = try cluster.startPipe.next(within: 10)
         let holdfast = HoldfastService(
-            sockets: cluster.hosts.map(\.socketPath), holder: holder.processID, job: "found")
-        try EtcdCluster.run(cluster.directory + "/etcd") { etcd in
+            sockets: cluster.hosts.map(\.socket), holder: holder.processID, job: "found")
+        try EtcdServers.run(cluster.directory + "/etcd") { etcd in
             try self.withRestartWorkload(cluster) { restart in
                 let workloads = try self.serviceWorkloads(holdfast, etcd)
                 try self.run(workloads + [restart, self.taskWorkload(cluster)], &report)
@@ -53,7 +55,7 @@ enum PeerComparison {
         }
     }
 
-    private static func serviceWorkloads(_ holdfast: HoldfastService, _ etcd: EtcdCluster) throws
+    private static func serviceWorkloads(_ holdfast: HoldfastService, _ etcd: EtcdServers) throws
         -> [Workload]
     {
         let peer = "etcd \(try etcd.version)"
@@ -65,6 +67,9 @@ enum PeerComparison {
                 name: name, peer: peer, isRate: isRate, target: target,
                 holdfast: { try measure(holdfast) }, other: { try measure(etcd.service()) })
         }
+        // etcd never stops a holder either.
+        var notifying = holdfast
+        notifying.onLost = "notify"
         return [
             workload("put, one client", target: 1.3) { try $0.latency(of: .put) },
             workload("linearizable read, one client", target: nil) { try $0.latency(of: .get) },
@@ -76,6 +81,9 @@ enum PeerComparison {
                 try $0.throughput(of: .get)
             },
             workload("lock and unlock", target: 1.1) { try $0.lockLatency() },
+            Workload(
+                name: "lock and unlock, on_lost: notify", peer: peer, target: 1,
+                holdfast: notifying.lockLatency, other: { try etcd.service().lockLatency() }),
             workload("lock handover, 8 contenders", target: 2) { try $0.handoverLatency() },
             workload("whereis, or etcdctl get", target: 5) { try $0.wallTime(of: $0.readCommand) },
             workload("lock KEY -- true", target: 2.5) { try $0.wallTime(of: $0.lockCommand) },
@@ -98,7 +106,7 @@ enum PeerComparison {
                 "command: ['\(service)/run'], restart: {delay: 0s, move_after: never}"))
         var ours = try pipe.next(within: 10).processID
         // SIGTERM makes runsv stop its service.
-        let runsv = try SpawnedProcess(
+        let runsv = try ChildProcess(
             [
                 "/usr/bin/setpriv", "--pdeathsig", "TERM", BenchmarkExecutables.find("runsv"),
                 service,
@@ -136,7 +144,7 @@ enum PeerComparison {
             other: {
                 let start = BenchmarkClock.now()
                 let script = "seq \(Self.taskCount) | xargs -n 1 -P 8 /bin/true"
-                guard try SpawnedProcess.run(["/bin/sh", "-c", script]) == 0 else {
+                guard try ChildProcess.run(["/bin/sh", "-c", script]) == .exited(0) else {
                     throw BenchmarkError("xargs failed")
                 }
                 return Double(Self.taskCount) / (BenchmarkClock.now() - start)
@@ -148,7 +156,7 @@ enum PeerComparison {
         let host = cluster.hosts[0]
         try cluster.apply("queues: {\(queue): {concurrency: 8}}")
         try host.api.send(EndpointRequest(.stopJob, queue))
-        let connection = try BlockingHTTPConnection(unixSocket: host.socketPath)
+        let connection = try BlockingHTTPConnection(unixSocket: host.socket)
         for _ in 0..<Self.taskCount {
             try connection.request(
                 "POST", "/v1/queues/\(queue)/tasks", Array(#"{"command":["/bin/true"]}"#.utf8))

@@ -1,6 +1,8 @@
 import Glibc
 import Synchronization
 
+@testable import ClusterHarness
+
 /// The workloads that run identically against Holdfast and etcd.
 extension CoordinationService {
     /// Returns the median duration of one client's writes or reads, in seconds.
@@ -75,7 +77,7 @@ extension CoordinationService {
             // The kernel moves a process between cgroups faster if it has just moved another one.
             BenchmarkClock.sleep(0.02)
             let start = BenchmarkClock.now()
-            guard try SpawnedProcess.run(command) == 0 else {
+            guard try ChildProcess.run(command) == .exited(0) else {
                 throw BenchmarkError("'\(command.joined(separator: " "))' failed")
             }
             sample.add(BenchmarkClock.now() - start)

@@ -1,5 +1,7 @@
 import Glibc
 
+@testable import ClusterHarness
+
 /// The cost of basic system operations on this machine, measured in the same run.
 ///
 /// Baselines are lower bounds for the other measurements.
@@ -29,7 +31,7 @@ struct Baselines {
     private static let messageBytes = 200
 
     /// Measures all baselines, using the disk that contains `directory`.
-    static func measure(_ directory: String) throws(BenchmarkError) -> Baselines {
+    static func measure(_ directory: String) throws -> Baselines {
         var baselines = Baselines()
         baselines.sync = try Self.measureSync(directory + "/floor")
         baselines.loopback = try Self.measureRoundTrip(try Self.connectLoopback())
@@ -37,29 +39,24 @@ struct Baselines {
         let startPipe = try JobStartPipe(directory + "/floor.pipe")
         for _ in 0..<100 {
             var start = BenchmarkClock.now()
-            let processID = try SpawnedProcess.start(["/bin/sleep", "100"], output: "/dev/null")
+            let sleeper = try ChildProcess(["/bin/sleep", "100"], output: "/dev/null")
             baselines.spawn.add(BenchmarkClock.now() - start)
             // Let the child finish starting and go to sleep.
             BenchmarkClock.sleep(0.002)
             start = BenchmarkClock.now()
-            Self.killAndWait(processID)
+            sleeper.kill()
             baselines.killAndReap.add(BenchmarkClock.now() - start)
 
             start = BenchmarkClock.now()
-            let child = try SpawnedProcess.start(startPipe.command, output: "/dev/null")
+            let child = try ChildProcess(startPipe.command, output: "/dev/null")
             baselines.firstLine.add(try startPipe.next(within: 5).readAt - start)
-            Self.killAndWait(child)
+            child.kill()
 
             start = BenchmarkClock.now()
-            _ = try SpawnedProcess.run(["/bin/true"])
+            _ = try ChildProcess.run(["/bin/true"])
             baselines.emptyProgram.add(BenchmarkClock.now() - start)
         }
         return baselines
-    }
-
-    private static func killAndWait(_ processID: pid_t) {
-        kill(processID, SIGKILL)
-        waitpid(processID, nil, 0)
     }
 
     private static func measureSync(_ path: String) throws(BenchmarkError) -> LatencySample {

@@ -1,6 +1,8 @@
 import HoldfastAPI
 import HoldfastCommand
 
+@testable import ClusterHarness
+
 /// Measures the response time of each page of the dashboard with 3,000 jobs.
 enum DashboardBenchmark {
     private static let targetSeconds = 0.1
@@ -26,20 +28,20 @@ enum DashboardBenchmark {
         BenchmarkClock.sleep(25)
         let host = cluster.hosts[0]
         try Self.measureUI(host, &report)
-        try Self.measureOpenAddress(host, &report)
+        try Self.measureOpenAddress(cluster.dashboardPort, &report)
         report.add(
             "longest lag of the lease loop",
             try host.api.send(.status).loop.longestWaitSeconds * 1000, "ms")
     }
 
     /// Measures the pages through `holdfast ui`, where each request summarizes the cluster again.
-    private static func measureUI(_ host: BenchmarkHost, _ report: inout BenchmarkReport) throws {
-        let log = host.hostDirectory + "/ui.log"
-        let port = try PortAllocator.allocate(1)[0]
-        let process = try SpawnedProcess(
+    private static func measureUI(_ host: TestHost, _ report: inout BenchmarkReport) throws {
+        let log = host.directory + "/ui.log"
+        let port = try FreePorts.find(1)[0]
+        let process = try ChildProcess(
             [
                 try BenchmarkExecutables.find("setpriv"), "--pdeathsig", "TERM",
-                BenchmarkExecutables.cli, "ui", "--socket", host.socketPath, "--port", "\(port)",
+                BenchmarkExecutables.cli, "ui", "--socket", host.socket, "--port", "\(port)",
             ], output: log)
         defer { process.terminate(within: 5) }
         let origin = "http://127.0.0.1:\(port)"
@@ -67,9 +69,9 @@ enum DashboardBenchmark {
 
     /// Measures the pages on the `http` address, where most requests reuse a recent summary.
     private static func measureOpenAddress(
-        _ host: BenchmarkHost, _ report: inout BenchmarkReport
+        _ port: UInt16, _ report: inout BenchmarkReport
     ) throws {
-        let connection = try BlockingHTTPConnection(port: host.dashboardPort)
+        let connection = try BlockingHTTPConnection(port: port)
         for page in Self.pages {
             let sample = try LatencySample.measure(30) { try connection.request("GET", "/" + page) }
             report.add("3,000 jobs, http address: /\(page)", sample, target: Self.targetSeconds)

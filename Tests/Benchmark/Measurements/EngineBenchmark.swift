@@ -2,16 +2,17 @@ import Glibc
 import HoldfastAPI
 import HoldfastCommand
 
+@testable import ClusterHarness
+
 /// Compares clusters on external stores with one on the built-in engine, and with the bare stores.
 enum EngineBenchmark {
     private static let rounds = 5
 
     static func measureEtcd(_ builtin: BenchmarkCluster, _ report: inout BenchmarkReport) throws {
-        try EtcdCluster.run(builtin.directory + "/etcd") { etcd in
+        try EtcdServers.run(builtin.directory + "/etcd") { etcd in
             let ports = try etcd.service().ports
-            let endpoints = ports.map { "http://127.0.0.1:\($0)" }.joined(separator: ", ")
             try Self.compare(
-                "etcd", "{endpoints: [\(endpoints)]}", with: builtin, &report,
+                "etcd", etcd.configuration(), with: builtin, &report,
                 floor: ("transaction, JSON", { try Self.transactionLatency(ports[0]) })
             ) { try Self.measureGrowth(etcd, $0, &$1) }
         }
@@ -20,10 +21,10 @@ enum EngineBenchmark {
     static func measurePostgreSQL(_ builtin: BenchmarkCluster, _ report: inout BenchmarkReport)
         throws
     {
-        let database = try PostgreSQLServer(builtin.directory + "/postgresql-data")
-        defer { database.stop() }
+        let database = try PostgreSQLServers(builtin.directory + "/postgresql-data")
+        defer { database.destroy() }
         try Self.compare(
-            "postgresql", "{url: '\(database.url)'}", with: builtin, &report,
+            "postgresql", database.configuration, with: builtin, &report,
             floor: ("bare UPDATE", database.updateLatency)
         ) { service, report in
             let (start, seconds) = (try database.usage, 30.0)
@@ -50,11 +51,11 @@ enum EngineBenchmark {
         _ report: inout BenchmarkReport, floor: (name: String, measure: () throws -> Double),
         measureGrowth: (HoldfastService, inout BenchmarkReport) throws -> Void
     ) throws {
-        let holder = try SpawnedProcess(["/bin/sleep", "3600"], output: "/dev/null")
+        let holder = try ChildProcess(["/bin/sleep", "3600"], output: "/dev/null")
         defer { holder.kill() }
         try BenchmarkCluster.run(
             builtin.directory + "/on-" + engine, leaseSeconds: builtin.leaseSeconds,
-            engine: "{\(engine): \(settings)}"
+            engine: settings
         ) { stored in
             let (ours, theirs) = (Self.service(stored, holder), Self.service(builtin, holder))
             try measureGrowth(ours, &report)
@@ -88,15 +89,15 @@ enum EngineBenchmark {
         }
     }
 
-    private static func service(_ cluster: BenchmarkCluster, _ holder: SpawnedProcess)
+    private static func service(_ cluster: BenchmarkCluster, _ holder: ChildProcess)
         -> HoldfastService
     {
-        HoldfastService(sockets: cluster.hosts.map(\.socketPath), holder: holder.processID, job: "")
+        HoldfastService(sockets: cluster.hosts.map(\.socket), holder: holder.processID, job: "")
     }
 
     /// Measures how fast etcd grows without compaction, while the cluster is idle and with puts.
     private static func measureGrowth(
-        _ etcd: EtcdCluster, _ service: HoldfastService, _ report: inout BenchmarkReport
+        _ etcd: EtcdServers, _ service: HoldfastService, _ report: inout BenchmarkReport
     ) throws {
         let (seconds, start) = (120.0, try etcd.usage)
         BenchmarkClock.sleep(seconds)

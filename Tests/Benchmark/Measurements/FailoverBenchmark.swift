@@ -3,6 +3,8 @@ import HoldfastAPI
 import HoldfastCommand
 import HoldfastCore
 
+@testable import ClusterHarness
+
 /// Measures how soon a job runs again after its process or its host is killed.
 enum FailoverBenchmark {
     private static let restartRounds = 200

@@ -1,3 +1,5 @@
+@testable import ClusterHarness
+
 /// Measures how often an idle host wakes, the memory of values and schedules, and a large `apply`.
 ///
 /// Each measurement needs a fresh cluster, so that it cannot reuse memory that another one freed.
@@ -11,7 +13,7 @@ enum FootprintBenchmark {
         let after = try processes.map(ProcessMetrics.wakeUps).reduce(0, +)
         report.add("idle host: wake-ups", (after - before) / 20, "/s", target: 10)
 
-        let sockets = cluster.hosts.map(\.socketPath)
+        let sockets = cluster.hosts.map(\.socket)
         let (count, clients) = (50_000, 64)
         let kilobytes = try self.growth(of: cluster) {
             try WorkerThreads.run(clients) { number in
@@ -67,8 +69,8 @@ enum FootprintBenchmark {
         var sample = LatencySample()
         for _ in 0..<5 {
             let start = BenchmarkClock.now()
-            let command = [BenchmarkExecutables.cli, "ps", "--socket", voter.socketPath]
-            guard try SpawnedProcess.run(command, output: "/dev/null") == 0 else {
+            let command = [BenchmarkExecutables.cli, "ps", "--socket", voter.socket]
+            guard try ChildProcess.run(command, output: "/dev/null") == .exited(0) else {
                 throw BenchmarkError("ps failed")
             }
             sample.add(BenchmarkClock.now() - start)

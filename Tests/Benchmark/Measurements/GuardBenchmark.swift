@@ -4,6 +4,8 @@ import HoldfastGuardClient
 import HoldfastGuardCore
 import HoldfastLinux
 
+@testable import ClusterHarness
+
 /// Measures the guard's share of launching and reaping a job.
 ///
 /// The guard runs alone, and the benchmark acts as its agent.
@@ -11,7 +13,7 @@ final class GuardBenchmark {
     private static let launchCount = 1000
     private static let exitCount = 200
 
-    let process: SpawnedProcess
+    let process: ChildProcess
     let connection: GuardConnection
     private var processIDs: [Token: pid_t] = [:]
     private var sequence: UInt64 = 0
@@ -35,7 +37,7 @@ final class GuardBenchmark {
         let file = creat(guardDirectory + "/holdfast.yaml", 0o644)
         close(file)
         let name = directory.split(separator: "/").suffix(1).joined() + "-\(part)"
-        self.process = try SpawnedProcess(
+        self.process = try ChildProcess(
             [
                 BenchmarkExecutables.guardProgram, "--config", guardDirectory + "/holdfast.yaml",
                 "--name", name,

@@ -3,6 +3,8 @@ import HoldfastAPI
 import HoldfastCommand
 import HoldfastCore
 
+@testable import ClusterHarness
+
 /// Measures the latency that a client sees for record changes, job starts and stops, and
 /// `holdfast whereis`.
 enum JobLatencyBenchmark {
@@ -80,12 +82,12 @@ enum JobLatencyBenchmark {
         let key = "looked-for"
         try cluster.createJobs([key], try cluster.job())
         _ = try cluster.startPipe.next(within: 10)
-        let socket = cluster.hosts[0].hostDirectory + "/holdfast.sock"
+        let socket = cluster.hosts[0].directory + "/holdfast.sock"
         let sample = try LatencySample.measure(Self.rounds) {
             let command = [
                 BenchmarkExecutables.cli, "whereis", "--socket", socket, key, "--timeout", "10s",
             ]
-            guard try SpawnedProcess.run(command) == 0 else {
+            guard try ChildProcess.run(command) == .exited(0) else {
                 throw BenchmarkError("whereis failed")
             }
         }

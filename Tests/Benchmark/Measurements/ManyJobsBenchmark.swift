@@ -2,6 +2,8 @@ import Glibc
 import HoldfastAPI
 import HoldfastCore
 
+@testable import ClusterHarness
+
 /// Measures the memory and CPU usage of one host that runs 1,000 jobs.
 enum ManyJobsBenchmark {
     private static let jobCount = 1000

@@ -1,6 +1,8 @@
 import HoldfastAPI
 import HoldfastCommand
 
+@testable import ClusterHarness
+
 /// Measures the load caused by mass failure: 3,000 scheduled jobs, of which 100 fail each second.
 enum MassFailureBenchmark {
     private static let minutes = 3
@@ -12,7 +14,7 @@ enum MassFailureBenchmark {
             "command: [/bin/ls, /nope], schedule: {every: 30s, jitter: 29s}, on_failure: 'echo >> \(mail)'"
         )
         try cluster.createJobs((0..<3000).map { "failing-\($0)" }, job)
-        let page = try BlockingHTTPConnection(port: host.dashboardPort)
+        let page = try BlockingHTTPConnection(port: cluster.dashboardPort)
         var times = ["/": LatencySample(), "/metrics": LatencySample()]
         var failed = 0.0
         for minute in 1...Self.minutes {

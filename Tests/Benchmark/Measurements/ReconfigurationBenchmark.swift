@@ -2,6 +2,8 @@ import HoldfastAPI
 import HoldfastCommand
 import Synchronization
 
+@testable import ClusterHarness
+
 /// Measures how long writes stall while the set of voters changes.
 enum ReconfigurationBenchmark {
     private static let loaderCount = 64
@@ -25,7 +27,7 @@ enum ReconfigurationBenchmark {
         _ cluster: BenchmarkCluster, values count: Int, target: Double,
         _ report: inout BenchmarkReport
     ) throws {
-        let sockets = cluster.hosts.map(\.socketPath)
+        let sockets = cluster.hosts.map(\.socket)
         let start = BenchmarkClock.now()
         try WorkerThreads.run(Self.loaderCount) { number in
             let connection = try BlockingHTTPConnection(unixSocket: sockets[number % sockets.count])

@@ -3,6 +3,8 @@ import HoldfastCore
 import HoldfastGuardCore
 import HoldfastRunCore
 
+@testable import ClusterHarness
+
 /// Measures the cost of `holdfast-run`: its start, its memory and its probes.
 ///
 /// The guard runs alone, and the benchmark acts as its agent.

@@ -1,6 +1,8 @@
 import HoldfastAPI
 import HoldfastCommand
 
+@testable import ClusterHarness
+
 /// Measures the idle cost and the failover of clusters of each size and engine, for the sizing page.
 enum ScaleBenchmark {
     private static let jobsPerHost = 5
@@ -21,15 +23,12 @@ enum ScaleBenchmark {
         }
         for size in [3, 6, 20, 60] {
             try run("built-in", size, engine: "builtin")
-            try EtcdCluster.run("\(directory)/etcd-data\(size)") { etcd in
-                let endpoints = try etcd.service().ports.map { "http://127.0.0.1:\($0)" }
-                try run(
-                    "etcd", size,
-                    engine: "{etcd: {endpoints: [\(endpoints.joined(separator: ", "))]}}")
+            try EtcdServers.run("\(directory)/etcd-data\(size)") { etcd in
+                try run("etcd", size, engine: etcd.configuration())
             }
-            let database = try PostgreSQLServer("\(directory)/postgresql-data\(size)")
-            defer { database.stop() }
-            try run("postgresql", size, engine: "{postgresql: {url: '\(database.url)'}}")
+            let database = try PostgreSQLServers("\(directory)/postgresql-data\(size)")
+            defer { database.destroy() }
+            try run("postgresql", size, engine: database.configuration)
         }
     }
 

@@ -5,6 +5,8 @@ import HoldfastCommand
 import HoldfastCore
 import HoldfastSpec
 
+@testable import ClusterHarness
+
 /// Measures the resource usage of 10,000 schedules with random offsets, and how late their runs
 /// start.
 enum ScheduleBenchmark {

@@ -3,6 +3,8 @@ import HoldfastCommand
 import HoldfastCore
 import Synchronization
 
+@testable import ClusterHarness
+
 /// Measures the latency and throughput of sequence number allocation, and how soon an isolated host
 /// allocates its first number.
 enum SequenceBenchmark {
@@ -17,7 +19,7 @@ enum SequenceBenchmark {
     static func measure(
         _ cluster: BenchmarkCluster, _ baselines: Baselines, _ report: inout BenchmarkReport
     ) throws {
-        let sockets = cluster.hosts.map(\.socketPath)
+        let sockets = cluster.hosts.map(\.socket)
         let client = try BlockingHTTPConnection(unixSocket: sockets[0])
         let one = try Self.latency { try client.request("POST", "/v1/sequences/one/next") }
         report.add("next, one client", one, baseline: baselines.changeSeconds)
@@ -32,7 +34,7 @@ enum SequenceBenchmark {
         for _ in 0..<Self.commandRounds {
             let start = BenchmarkClock.now()
             let arguments = ["seq", "next", "thousand", "-n", "1000", "--socket", sockets[0]]
-            guard try SpawnedProcess.run([BenchmarkExecutables.cli] + arguments) == 0 else {
+            guard try ChildProcess.run([BenchmarkExecutables.cli] + arguments) == .exited(0) else {
                 throw BenchmarkError("'holdfast seq next' fails")
             }
             command.add(BenchmarkClock.now() - start)

@@ -1,3 +1,5 @@
+@testable import ClusterHarness
+
 /// Measures the memory, store size and startup time after 200,000 values have been written and
 /// deleted.
 enum TombstoneGCBenchmark {
@@ -6,7 +8,7 @@ enum TombstoneGCBenchmark {
 
     static func measure(_ cluster: BenchmarkCluster, _ report: inout BenchmarkReport) throws {
         let host = cluster.hosts[0]
-        let sockets = cluster.hosts.map(\.socketPath)
+        let sockets = cluster.hosts.map(\.socket)
         func reportUsage(_ when: String, store: Double? = nil) throws {
             report.add("\(when): agent, RSS", try host.agentResidentMegabytes(), "MB")
             let anonymous = try ProcessMetrics.memoryKilobytes(
@@ -14,12 +16,12 @@ enum TombstoneGCBenchmark {
             report.add("\(when): anonymous memory", anonymous / 1000, "MB")
             report.add(
                 "\(when): store",
-                try BenchmarkExecutables.fileMegabytes(host.hostDirectory + "/data/store.db"), "MB",
+                try BenchmarkExecutables.fileMegabytes(host.directory + "/data/store.db"), "MB",
                 target: store)
         }
         func restart(_ when: String) throws {
             let other = cluster.hosts[2]
-            other.stop()
+            _ = try other.stop()
             let start = BenchmarkClock.now()
             try other.start()
             try cluster.waitUntilServing(other)

@@ -37,7 +37,7 @@ final class TestHost {
     var guardSetup: String?
     /// The file systems of the host, or `nil` if it uses those of the machine.
     var machine: TestMachine?
-    var programs = (agent: TestPrograms.agent, guardProgram: TestPrograms.guardProgram)
+    lazy var programs = (agent: TestPrograms.agent, guardProgram: TestPrograms.guardProgram)
 
     init(
         _ name: String, in scratch: ScratchDirectory, port: UInt16,

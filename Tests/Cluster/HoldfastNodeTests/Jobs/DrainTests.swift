@@ -1,6 +1,7 @@
 import HoldfastCore
 import HoldfastGuardCore
 import HoldfastRecords
+import MemoryGuard
 import TestSupport
 import Testing
 
@@ -333,7 +334,7 @@ struct DrainTests {
         let until = cluster.currentTime.wall.milliseconds + 60_000
         Self.drain(b, HostRecord.Drain(until: WallTime(milliseconds: until)), &cluster)
         cluster.crashMachine(b)
-        cluster.hosts[b]?.guardProcess = FakeGuard()
+        cluster.hosts[b]?.guardProcess = MemoryGuard()
         cluster.clockSkewMilliseconds[b] = 3_600_000
         cluster.start(b)
         cluster.run(for: .seconds(10))
@@ -372,7 +373,7 @@ struct DrainTests {
                 cluster.start(host)
             default:
                 cluster.crashMachine(host)
-                cluster.hosts[host]?.guardProcess = FakeGuard()
+                cluster.hosts[host]?.guardProcess = MemoryGuard()
                 cluster.start(host)
             }
             cluster.run(for: random.duration(upTo: .seconds(2)))

@@ -3,6 +3,7 @@ import HoldfastGuardCore
 import HoldfastPaxos
 import HoldfastRecords
 import HoldfastSessions
+import MemoryGuard
 import Testing
 
 @testable import HoldfastNode
@@ -138,8 +139,11 @@ struct FailoverTests {
     func claimExceedsGuardTokenFloor() throws {
         var cluster = try TestCluster.serving()
         for host in TestCluster.names {
-            cluster.hosts[host]?.guardProcess?.highestTokens[self.job.text] = 1_000_000
-            cluster.hosts[host]?.guardProcess?.reportsTokenFloor = true
+            // The guard keeps one floor for the keys whose own tokens it has forgotten.
+            for index in 0...Limits.rememberedKeyCount {
+                let run = RunID(key: "other\(index)", token: 1_000_000)
+                _ = cluster.hosts[host]?.guardProcess?.receive(.request(.revoke(run)))
+            }
         }
         _ = cluster.perform(.change(self.job, .declare(self.spec)), at: name("a"))
         let runs = cluster.run(
@@ -151,7 +155,8 @@ struct FailoverTests {
     func rejectedLaunchBacksOff() throws {
         var cluster = try TestCluster.serving()
         for host in TestCluster.names {
-            cluster.hosts[host]?.guardProcess?.highestTokens[self.job.text] = 1_000_000
+            _ = cluster.hosts[host]?.guardProcess?.receive(
+                .request(.revoke(RunID(key: self.job.text, token: 1_000_000))))
         }
         _ = cluster.perform(.change(self.job, .declare(self.spec)), at: name("a"))
         cluster.run(for: .seconds(5))
@@ -363,7 +368,7 @@ struct FailoverTests {
         for host in TestCluster.names { cluster.crashMachine(host) }
         cluster.run(for: .seconds(1))
         for host in TestCluster.names {
-            cluster.hosts[host]?.guardProcess = FakeGuard()
+            cluster.hosts[host]?.guardProcess = MemoryGuard()
             cluster.start(host)
         }
         let runs = cluster.run(

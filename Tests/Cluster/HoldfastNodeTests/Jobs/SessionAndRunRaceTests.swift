@@ -3,6 +3,7 @@ import HoldfastGuardCore
 import HoldfastPaxos
 import HoldfastRecords
 import HoldfastSessions
+import MemoryGuard
 import TestSupport
 import Testing
 
@@ -82,7 +83,7 @@ struct SessionAndRunRaceTests {
         try #require(isUp)
         let epoch = try #require(cluster.hosts[self.a]?.node?.value.localSessionID?.epoch)
         cluster.crashMachine(self.a)
-        cluster.hosts[self.a]?.guardProcess = FakeGuard()
+        cluster.hosts[self.a]?.guardProcess = MemoryGuard()
         // This delay exceeds the grace period, which starts with the process.
         cluster.startDelay = .seconds(10)
         cluster.start(self.a)
@@ -95,7 +96,7 @@ struct SessionAndRunRaceTests {
     func deadGuardWithoutCgroupsWaitsForLease() throws {
         for containment in [Containment.cgroup, .group] {
             var cluster = TestCluster()
-            cluster.hosts[self.a]?.guardProcess?.containment = containment
+            cluster.hosts[self.a]?.guardProcess = MemoryGuard(containment: containment)
             cluster.start()
             let isUp = cluster.run(until: { [a] in $0.isServing(a) }, within: .seconds(5))
             try #require(isUp)
@@ -209,10 +210,12 @@ struct SessionAndRunRaceTests {
         let host = try self.declare(self.spec, in: &cluster)
         let run = try #require(cluster.liveRun(of: self.job, on: host))
         cluster.crashAgent(host)
-        cluster.hosts[host]?.guardProcess?.addUnacknowledgedExit(
-            RunID(key: self.job.text, token: run.token - 1))
         cluster.exit(self.job, on: host, code: 42)
         cluster.run(for: .milliseconds(100))
+        let older = GuardReport.exited(
+            RunID(key: self.job.text, token: run.token - 1),
+            RunExit(status: .exited(code: 0), cause: .natural, duration: .seconds(1)))
+        cluster.editGreeting = { $0.insert(older, at: 1) }
         cluster.start(host)
         let ended = cluster.run(
             until: { [job, a] in $0.cachedRecord(job, on: a)?.lastOutcome != nil },
@@ -265,7 +268,7 @@ struct SessionAndRunRaceTests {
         }
         let earlier = try newest()
         cluster.crashMachine(self.a)
-        cluster.hosts[self.a]?.guardProcess = FakeGuard()
+        cluster.hosts[self.a]?.guardProcess = MemoryGuard()
         cluster.start(self.a)
         let isBack = cluster.run(
             until: { [a] cluster in cluster.isServing(a) }, within: .seconds(20))
@@ -314,7 +317,7 @@ struct SessionAndRunRaceTests {
             cluster.hosts[host]?.disk = DurableAcceptorState(
                 acceptor: AcceptorID(high: 77, low: UInt64(index + 1)))
         }
-        for host in [self.b, self.c] { cluster.hosts[host]?.guardProcess = FakeGuard() }
+        for host in [self.b, self.c] { cluster.hosts[host]?.guardProcess = MemoryGuard() }
         cluster.start()
         _ = cluster.perform(.createCluster(name: "test"), at: self.b)
         cluster.join(self.c, through: self.b)

@@ -258,9 +258,9 @@ extension TestCluster {
         _ key: Key, _ status: RunStatus = RunStatus(processID: 7, isReady: true)
     ) {
         for host in self.runners(of: key) {
-            guard let run = self.liveRun(of: key, on: host) else { continue }
-            self.hosts[host]?.guardProcess?.statuses[run] = status
-            self.deliver(.guardReported(.status(run, status)), to: host, after: .milliseconds(1))
+            for report in self.hosts[host]?.guardProcess?.report(key.text, .status(status)) ?? [] {
+                self.deliver(.guardReported(report), to: host, after: .milliseconds(1))
+            }
         }
     }
 

@@ -1,6 +1,7 @@
 import HoldfastCore
 import HoldfastPaxos
 import HoldfastRecords
+import MemoryGuard
 import Testing
 
 @testable import HoldfastNode
@@ -209,7 +210,7 @@ struct NonVoterUpdateFeedTests {
         cluster.run(for: .seconds(2))
         cluster.crashMachine(self.d)
         cluster.run(for: .seconds(10))
-        cluster.hosts[self.d]?.guardProcess = FakeGuard()
+        cluster.hosts[self.d]?.guardProcess = MemoryGuard()
         cluster.start(self.d)
         let isBack = cluster.run(until: { $0.runners(of: web) == [self.d] }, within: .seconds(12))
         #expect(isBack)

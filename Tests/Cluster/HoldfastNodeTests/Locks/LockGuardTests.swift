@@ -1,6 +1,7 @@
 import HoldfastCore
 import HoldfastGuardCore
 import HoldfastRecords
+import MemoryGuard
 import Testing
 
 @testable import HoldfastNode
@@ -60,7 +61,7 @@ struct LockGuardTests {
             cluster.run(for: .seconds(3))
             #expect(!Self.updates(2, cluster).contains(.refused(.guardUnavailable)))
             if comesBack {
-                cluster.hosts[Self.host]?.guardProcess = FakeGuard()
+                cluster.hosts[Self.host]?.guardProcess = MemoryGuard()
                 cluster.reconnectGuard(Self.host, after: .zero)
             }
             cluster.run(for: .seconds(4))
@@ -105,7 +106,7 @@ struct LockGuardTests {
         throws
     {
         var cluster = try TestCluster.serving()
-        cluster.hosts[Self.host]?.guardProcess?.containment = containment
+        cluster.hosts[Self.host]?.guardProcess?.attachmentContainment = containment
         Self.requestLock(&cluster, 1, at: Self.host, hold: hold)
         Self.requestLock(&cluster, 2, at: Self.other, hold: .treeImmediately)
         cluster.replaceGuard(Self.host)
@@ -140,7 +141,11 @@ struct LockGuardTests {
             cluster.run(for: .milliseconds(10))
             let held = try #require(cluster.hosts[Self.host]?.guardProcess?.attachments.keys.first)
             _ = cluster.hosts[Self.host]?.guardProcess?.endAttachment(held)
-            cluster.hosts[Self.host]?.guardProcess?.isFenced = isFenced
+            cluster.editGreeting = {
+                guard case .hello(var hello) = $0[0] else { return }
+                hello.isFenced = isFenced
+                $0[0] = .hello(hello)
+            }
             cluster.reconnectGuard(Self.host, after: .zero)
             cluster.run(for: .seconds(2))
             #expect(Self.updates(1, cluster).last == (isFenced ? .lost(.fenced) : .released))

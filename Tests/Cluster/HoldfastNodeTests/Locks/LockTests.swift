@@ -263,7 +263,7 @@ struct LockTests {
         for containment in [Containment.cgroup, .group] {
             var cluster = try TestCluster.serving()
             let host = TestCluster.names[0]
-            cluster.hosts[host]?.guardProcess?.containment = containment
+            cluster.hosts[host]?.guardProcess?.attachmentContainment = containment
             Self.requestLock(&cluster, 1, at: 0, hold: .processOnly)
             cluster.run(for: .milliseconds(50))
             #expect(Self.wasGranted(1, cluster))

@@ -1,6 +1,7 @@
 import HoldfastCore
 import HoldfastPaxos
 import HoldfastRecords
+import MemoryGuard
 import Testing
 
 @testable import HoldfastNode
@@ -138,7 +139,7 @@ struct AmnesiaTests {
     func allVoteAfterSimultaneousRestart() throws {
         var cluster = try TestCluster.serving()
         for host in TestCluster.names { cluster.crashMachine(host) }
-        for host in TestCluster.names { cluster.hosts[host]?.guardProcess = FakeGuard() }
+        for host in TestCluster.names { cluster.hosts[host]?.guardProcess = MemoryGuard() }
         cluster.start()
         cluster.run(for: .milliseconds(20))
         #expect(TestCluster.names.allSatisfy { self.voteStatus(cluster, $0) == .voting })

@@ -6,6 +6,7 @@ import HoldfastPaxos
 import HoldfastRecords
 import HoldfastSessions
 import HoldfastSimulation
+import MemoryGuard
 import MemoryStore
 import Testing
 
@@ -21,13 +22,16 @@ struct TestCluster {
     /// The agent, disk and guard of one simulated host.
     struct Host {
         var disk: DurableAcceptorState
-        var guardProcess: FakeGuard? = FakeGuard()
+        var guardProcess: MemoryGuard? = MemoryGuard()
         /// The agent's incarnation number.
         ///
         /// Pending events for an earlier incarnation are dropped.
         var incarnation: UInt64 = 1
         var node: NodeBox?
     }
+
+    /// Changes the reports that a guard sends to an agent that connects.
+    var editGreeting: (inout [GuardReport]) -> Void = { _ in }
 
     private enum Action {
         case event(NodeEvent, incarnation: UInt64)
@@ -220,7 +224,8 @@ struct TestCluster {
                 settings: settings, durable: state.disk,
                 randomness: SeededRandom(seed: state.incarnation &* 31 &+ StableHash.of(host.text)),
                 now: self.currentTime(of: host)))
-        let reports = state.guardProcess?.hello() ?? []
+        var reports = state.guardProcess?.receive(.agentConnected) ?? []
+        self.editGreeting(&reports)
         self.hosts[host] = state
         self.deliver(.started, to: host, after: self.startDelay)
         for report in reports {
@@ -249,9 +254,8 @@ struct TestCluster {
     ///
     /// The running agent observes both events.
     mutating func replaceGuard(_ host: HostName) {
-        var fresh = FakeGuard()
-        fresh.incarnation = (self.hosts[host]?.guardProcess?.incarnation ?? 0) + 1
-        let reports = fresh.hello()
+        var fresh = MemoryGuard(incarnation: (self.hosts[host]?.guardProcess?.incarnation ?? 0) + 1)
+        let reports = fresh.receive(.agentConnected)
         self.hosts[host]?.guardProcess = fresh
         self.deliver(.guardLost(isDead: true), to: host, after: .milliseconds(1))
         self.deliver(.deadGuardProcessesExited, to: host, after: .milliseconds(2))
@@ -271,24 +275,25 @@ struct TestCluster {
     mutating func reconnectGuard(_ host: HostName, after delay: Duration) {
         self.deliver(.guardLost(isDead: false), to: host, after: .zero)
         self.run(for: delay)
-        for report in self.hosts[host]?.guardProcess?.hello() ?? [] {
+        var reports = self.hosts[host]?.guardProcess?.receive(.agentConnected) ?? []
+        self.editGreeting(&reports)
+        for report in reports {
             self.deliver(.guardReported(report), to: host, after: .milliseconds(1))
         }
     }
 
     /// Shuts the guard down gracefully.
     mutating func terminateGuard(_ host: HostName) {
-        for report in self.hosts[host]?.guardProcess?.terminate() ?? [] {
+        for report in self.hosts[host]?.guardProcess?.receive(.terminated) ?? [] {
             self.deliver(.guardReported(report), to: host, after: .milliseconds(1))
         }
     }
 
     /// Makes the process of `key` on `host` exit with `code`.
     mutating func exit(_ key: Key, on host: HostName, code: UInt8) {
-        guard let name = self.liveRun(of: key, on: host),
-            let report = self.hosts[host]?.guardProcess?.endRun(name, .exited(code: code), .natural)
-        else { return }
-        self.deliver(.guardReported(report), to: host, after: .milliseconds(1))
+        for report in self.hosts[host]?.guardProcess?.exit(key.text, code: code) ?? [] {
+            self.deliver(.guardReported(report), to: host, after: .milliseconds(1))
+        }
     }
 
     // MARK: Client requests
@@ -427,7 +432,7 @@ struct TestCluster {
     private mutating func checkGuards() {
         let time = self.currentTime.clocks
         for host in self.hostNames {
-            let reports = self.hosts[host]?.guardProcess?.enforceDeadline(at: time) ?? []
+            let reports = self.hosts[host]?.guardProcess?.enforceDeadlines(at: time) ?? []
             for report in reports {
                 self.deliver(.guardReported(report), to: host, after: .milliseconds(1))
             }
@@ -447,9 +452,7 @@ struct TestCluster {
             self.step(entry.host, .persisted(through: number))
         case .guardRequest(let request, let incarnation):
             guard incarnation == current else { return }
-            let time = self.currentTime.clocks
-            let reports =
-                self.hosts[entry.host]?.guardProcess?.receive(request, at: time) ?? []
+            let reports = self.hosts[entry.host]?.guardProcess?.receive(.request(request)) ?? []
             for report in reports {
                 if case .launched(let name, _) = report { self.recordLaunch(name, on: entry.host) }
                 self.deliver(.guardReported(report), to: entry.host, after: .milliseconds(1))
@@ -519,9 +522,12 @@ struct TestCluster {
                 .guardRequest(request, incarnation: incarnation), host, after: .milliseconds(1))
         case .launch(let name, let epoch, let spec):
             self.environments[name] = spec.environment.map { "\($0.name)=\($0.value)" }
+            var launch = Self.launchSpec(name, epoch, spec)
+            // The guard does not read the plan.
+            if spec.needsRunner { launch.plan = [1] }
             self.enqueue(
                 .guardRequest(
-                    .launch(Self.launchSpec(name, epoch, spec)), incarnation: incarnation), host,
+                    .launch(launch), incarnation: incarnation), host,
                 after: self.launchDelays[name.key] ?? self.launchDelay)
         case .respond(let id, let response): self.responses[id] = response
         case .logEvent(let event): self.events.append((host, event))

@@ -104,6 +104,23 @@ final class ChildProcess {
     func kill() {
         guard self.isAlive else { return }
         self.signal(SIGKILL)
+        self.wait()
+    }
+
+    /// Sends SIGTERM, and then SIGKILL if the process is still running after `timeoutSeconds`.
+    func terminate(within timeoutSeconds: Double) {
+        self.signal(SIGTERM)
+        if self.waitForExit(timeoutSeconds) == nil { self.kill() }
+    }
+
+    /// Runs a command, and returns as soon as it has exited.
+    static func run(_ command: [String], output: String = "/dev/null") throws -> Termination? {
+        let process = try ChildProcess(command, output: output)
+        process.wait()
+        return process.termination
+    }
+
+    private func wait() {
         var status: Int32 = 0
         guard waitpid(self.processID, &status, 0) == self.processID else { return }
         self.recordExit(status)

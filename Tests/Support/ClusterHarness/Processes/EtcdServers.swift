@@ -8,6 +8,7 @@ final class EtcdServers {
         var isSecured = false
         /// Further command line options of each member.
         var flags: [String] = []
+        var program = "/usr/bin/etcd"
 
         /// One member if `HOLDFAST_TEST_ENGINE` is `etcd`, and otherwise `nil`.
         static var fromEnvironment: Options? {
@@ -17,6 +18,7 @@ final class EtcdServers {
 
     final class Member {
         let name: String
+        let clientPort: UInt16
         let clientURL: String
         let peerURL: String
         let namespace: NetworkNamespace?
@@ -31,7 +33,9 @@ final class EtcdServers {
             let (address, ports) = (namespace?.address ?? "127.0.0.1", try FreePorts.find(2))
             self.name = name
             self.clientURL = "\(options.isSecured ? "https" : "http")://\(address):\(ports[0])"
-            self.peerURL = "http://\(address):\(ports[1])"
+            self.clientPort = ports[0]
+            let scheme = options.flags.contains("--peer-auto-tls") ? "https" : "http"
+            self.peerURL = "\(scheme)://\(address):\(ports[1])"
             self.namespace = namespace
             // etcd preallocates two logs of 64 MB.
             self.disk = hasDisk ? try StallingDisk(name, megabytes: 400, in: scratch) : nil
@@ -40,7 +44,6 @@ final class EtcdServers {
     }
 
     static let password = "correct-horse-battery"
-    private static let program = "/usr/bin/etcd"
 
     let options: Options
     let members: [Member]
@@ -51,7 +54,7 @@ final class EtcdServers {
         _ options: Options, in scratch: ScratchDirectory, namespaces: [NetworkNamespace] = [],
         hasStallingDisks: Bool = false
     ) throws {
-        guard TestFile.exists(Self.program) else { throw HarnessError("install etcd-server") }
+        guard TestFile.exists(options.program) else { throw HarnessError("install etcd-server") }
         self.options = options
         self.scratch = scratch
         self.members = try (0..<options.size).map { index in
@@ -112,7 +115,8 @@ final class EtcdServers {
                 "--trusted-ca-file=\(path)ca.pem", "--client-cert-auth",
             ]
             member.process = try ChildProcess(
-                (member.namespace?.commandPrefix ?? []) + [Self.program] + self.identity(of: member)
+                (member.namespace?.commandPrefix ?? []) + [self.options.program]
+                    + self.identity(of: member)
                     + [
                         "--listen-client-urls=\(member.clientURL)",
                         "--advertise-client-urls=\(member.clientURL)",

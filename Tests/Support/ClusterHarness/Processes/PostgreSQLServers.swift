@@ -10,6 +10,8 @@ final class PostgreSQLServers {
         var hasStandby = false
         /// Whether the hosts connect through PgBouncer in transaction mode.
         var hasPooler = false
+        /// Whether the buffers and the log have their default sizes, instead of small ones.
+        var hasDefaultSizes = false
 
         /// One server if `HOLDFAST_TEST_ENGINE` is `postgresql`, and otherwise `nil`.
         static var fromEnvironment: Options? {
@@ -84,15 +86,16 @@ final class PostgreSQLServers {
 
     func create() throws {
         let (home, standbys) = (self.primary.home, self.options.hasStandby ? "*" : "")
+        let (buffers, log, maxLog) = self.options.hasDefaultSizes ? (128, 16, 1024) : (16, 1, 16)
         try TestFile.write(Self.password + "\n", to: self.passwordFile)
         try self.shell(
             """
             for home in \(self.servers.map(\.home).joined(separator: " ")); do install -d -o postgres $home; done
-            \(Self.asOwner) \(Self.programs)/initdb -N -D \(home)/data --no-locale --wal-segsize=1 -A trust
+            \(Self.asOwner) \(Self.programs)/initdb -N -D \(home)/data --no-locale --wal-segsize=\(log) -A trust
             printf '%s\\n' 'local all all trust' 'local replication all trust' \\
                 'host all all all scram-sha-256' 'host replication all all trust' > \(home)/data/pg_hba.conf
-            printf '%s\\n' "synchronous_standby_names = '\(standbys)'" 'shared_buffers = 16MB' \\
-                'dynamic_shared_memory_type = mmap' 'wal_keep_size = 16MB' 'max_wal_size = 16MB' \\
+            printf '%s\\n' "synchronous_standby_names = '\(standbys)'" 'shared_buffers = \(buffers)MB' \\
+                'dynamic_shared_memory_type = mmap' 'wal_keep_size = 16MB' 'max_wal_size = \(maxLog)MB' \\
                 'wal_retrieve_retry_interval = 200ms' 'wal_receiver_timeout = 3s' \\
                 'wal_receiver_status_interval = 1s' >> \(home)/data/postgresql.conf
             """)
@@ -199,9 +202,10 @@ final class PostgreSQLServers {
     }
 
     /// Runs a script in which PostgreSQL's programs connect to the primary as the superuser.
-    func runPrograms(_ script: String) throws {
+    @discardableResult
+    func runPrograms(_ script: String) throws -> String {
         let home = self.primary.home
-        try self.shell(
+        return try self.shell(
             "cd \(home); export PATH=\(Self.programs):$PATH PGHOST=\(home) PGPORT=\(self.primary.port) "
                 + "PGUSER=postgres PGDATABASE=ops; \(script)")
     }

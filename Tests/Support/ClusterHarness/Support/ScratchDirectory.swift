@@ -21,6 +21,12 @@ final class ScratchDirectory: Sendable {
         if getenv("HOLDFAST_KEEP") == nil { try StaleTestCleanup.recordOwner(of: self.path) }
     }
 
+    /// Creates a directory that its caller removes.
+    init(creating path: String) throws {
+        guard mkdir(path, 0o755) == 0 else { throw HarnessError("cannot create \(path)") }
+        self.path = path
+    }
+
     func remove() {
         try? FileManager.default.removeItem(atPath: self.path)
     }
