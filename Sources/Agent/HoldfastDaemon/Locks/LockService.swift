@@ -68,7 +68,6 @@ final class LockService {
     init(_ context: APIServiceContext, _ keyWaiters: KeyStateWaiters) {
         self.context = context
         self.keyWaiters = keyWaiters
-        // The handler is never removed, because this object lives as long as the process.
     }
 
     /// Requests a lock and streams status updates until the request ends.
