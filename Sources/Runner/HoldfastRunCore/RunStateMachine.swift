@@ -30,7 +30,7 @@ package struct RunStateMachine: Sendable {
     private static let gapThreshold = Duration.seconds(1)
     private static let sigcont: Int32 = 18
     /// How often a run looks for its floating addresses, because the guard sends no notice.
-    private static let addressInterval = Duration.milliseconds(5)
+    private var addressInterval = Duration.zero
 
     let plan: RunnerPlan
     private let stopSignal: Int32
@@ -100,7 +100,7 @@ package struct RunStateMachine: Sendable {
         consider(self.status.flatMap(self.statusLimiter.dueTime))
         if self.isSupervised {
             consider(self.check?.deadline)
-            if self.delayedStep != nil { return self.clock + Self.addressInterval }
+            if self.delayedStep != nil { return self.clock + self.addressInterval }
             if let deadline = self.health.exitDeadline {
                 consider(deadline)
             } else if self.phase == .ready {
@@ -182,7 +182,10 @@ package struct RunStateMachine: Sendable {
 
     private mutating func startHook(_ index: Int) {
         guard self.phase == .preparing else { return }
-        guard self.hasAddresses else { return self.delayedStep = index }
+        guard self.hasAddresses else {
+            self.addressInterval = min(self.addressInterval + .milliseconds(1), .milliseconds(100))
+            return self.delayedStep = index
+        }
         if index < self.plan.job.preStart.count {
             self.hook = .preStart(index)
             return self.effects.append(.start(.preStart(index)))
