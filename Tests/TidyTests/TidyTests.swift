@@ -217,10 +217,12 @@ struct TidyTests {
     @Test("Only the guard and the runner bypass swift-system and swift-subprocess")
     func systemLibraries() throws {
         for file in try SourceFile.all(in: "Sources")
-        where !["/HoldfastGuard/", "/HoldfastLinux/", "/HoldfastRun/", "/HoldfastContainer/"]
-            .contains(
-                where: file.path.contains)
-        {
+        // The guard links the module of `ErrnoText` too.
+        where ![
+            "/HoldfastGuard/", "/HoldfastLinux/", "/HoldfastRun/", "/HoldfastContainer/",
+            "/ErrnoText",
+        ]
+        .contains(where: file.path.contains) {
             for (number, _) in ["posix_spawn", "strerror", "fopen(", "Glibc.open("].flatMap(
                 file.code)
             {

@@ -35,6 +35,17 @@ struct OutputTests {
             ])
     }
 
+    @Test("A wide character takes two columns, and a combining one none")
+    func characterWidths() {
+        var table = Table(["KEY", "PID"])
+        table.add(["日本", "1"])
+        table.add(["e\u{301}", "2"])
+        #expect(
+            table.lines(TerminalStyle(usesColor: false)) == [
+                "KEY   PID", "日本  1", "e\u{301}     2",
+            ])
+    }
+
     @Test("Empty trailing columns are omitted")
     func omitsEmptyColumns() {
         var table = Table(["KEY", "PID", "NOTE"])
