@@ -95,12 +95,13 @@ struct HostLossTests {
     }
 
     @Test(
-        "A run that overtakes a stop is not finished by the end of the old run",
-        arguments: [false, true])
-    func runDuringStop(isLost: Bool) throws {
-        let spec = JobSpec(command: ["once"], restart: RestartPolicy(condition: .never))
+        "A run that overtakes a stop is not finished or delayed by the end of the old run",
+        arguments: [false, true],
+        [RestartPolicy(condition: .never), RestartPolicy(delay: .seconds(9))])
+    func runDuringStop(isLost: Bool, restart: RestartPolicy) throws {
+        let spec = JobSpec(command: ["once"], restart: restart)
         let exit = KeyRecordChange.ExitReport(
-            termination: .exited(code: 0), cause: .spontaneous, endedAt: Self.now, duration: .zero)
+            termination: .exited(code: 1), cause: .spontaneous, endedAt: Self.now, duration: .zero)
         var record = KeyRecord()
         for change: KeyRecordChange in [
             .run(spec, request: Self.nonce),

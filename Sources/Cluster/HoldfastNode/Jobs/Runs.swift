@@ -185,7 +185,7 @@ package struct Runs: Hashable, Sendable {
                 outbox.add(
                     .sendToGuard(.setDependencies(name, keys.map { StableHash.of($0.text) })))
             }
-            if job == nil || !record.shouldRun {
+            if job == nil || !record.shouldRun || record.isScheduled && holder.isStopping {
                 self.stop(key, job?.canStartOnDemand == true ? .idle : .requested, &outbox)
             }
             return []

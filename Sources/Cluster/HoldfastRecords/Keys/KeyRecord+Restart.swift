@@ -52,8 +52,8 @@ extension KeyRecord {
             self.delay = .zero
             return
         }
-        let idleReason = self.idleReason
-        switch report.cause {
+        // The end of an outdated run neither finishes nor delays the one that was asked for (C16).
+        switch holder.generation == job.generation ? report.cause : .stopped {
         case .spontaneous where report.termination == .neverStarted:
             self.delay = max(Self.refusalDelay, job.spec.restart.delay)
         case .spontaneous, .outOfMemory, .timedOut, .notReady, .unhealthy, .preStartFailed,
@@ -72,8 +72,6 @@ extension KeyRecord {
         case .fenced, .hostShutdown:
             self.handleInterruption(job)
         }
-        // The end of an outdated run does not finish the one that was asked for.
-        if holder.generation != job.generation { self.idleReason = idleReason }
         // C11: only the queue decides whether a task runs again.
         if job.spec.task != nil { self.idleReason = .finished }
         if report.termination == .neverStarted, holder.generation == job.generation || !wasComplete

@@ -214,7 +214,10 @@ package enum KeyRecordChange: Hashable, Sendable {
             guard job.spec.plan.attachSecret == nil else { return .keep(.declared) }
             if !job.isWanted { next.schedule?.restart(at: now) }
             job.isWanted = true
-            if next.hasStoppedRun { job.generation += 1 }
+            if next.hasStoppedRun {
+                // A new generation would repeat a tick.
+                if next.isScheduled { next.holder?.isStopping = true } else { job.generation += 1 }
+            }
             return Self.write(job, request, &next)
         case .automatic(let change, let request, let now):
             guard var job = next.job, change.affects(next) else { return .keep(.already) }
@@ -462,12 +465,10 @@ package enum KeyRecordChange: Hashable, Sendable {
 }
 
 extension KeyRecord {
-    /// Whether the run was asked to stop, so that a start must ask for a new one (C16).
-    ///
-    /// A tick does not count, because a new generation would repeat it.
+    /// Whether the run was asked to stop, which a start must not take back (C16).
     fileprivate var hasStoppedRun: Bool {
         // mutant c16StopIsFinal: false
-        self.holder != nil && self.job?.isWanted == false && !self.isScheduled
+        self.holder != nil && self.job?.isWanted == false
     }
 
     /// Whether the job should run, and no holder, restart delay or move stands in the way (C20).

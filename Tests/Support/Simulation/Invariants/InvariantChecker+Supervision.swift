@@ -49,7 +49,7 @@ extension InvariantChecker {
     /// Checks that a run that was asked to stop is never presented as the job's process again (C16).
     mutating func checkStop(_ key: String, _ record: KeyRecord, after before: KeyRecord) {
         guard before.holder != nil, before.job?.isWanted != true, before.token == record.token,
-            !record.isScheduled, record.shouldRun,
+            record.holder?.isStopping == false, record.shouldRun,
             record.holder?.generation == record.job?.generation
         else { return }
         self.fail(.truthfulSupervision, "\(key)#\(record.token) was stopped, and counts as running")
