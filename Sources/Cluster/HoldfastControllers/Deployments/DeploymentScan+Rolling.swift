@@ -43,7 +43,7 @@ extension DeploymentScan {
             self.judge(job, .failed)
         }
         for job in changes where job.phase == .started && !gates.contains(job.key) {
-            self.watch(job, row)
+            self.watch(job, row, hasFailures: !failures.isEmpty)
         }
         self.row?.waitsFor = self.waitsFor.map(RunDetails.truncated)
         guard self.requests.isEmpty, self.waitsFor == nil else { return }

@@ -51,7 +51,7 @@ struct DeploymentWait: Sendable {
 /// Waits for changed jobs and for migrations.
 extension DeploymentScan {
     /// Decides the outcome of a job that has its target, or keeps waiting for it.
-    mutating func watch(_ job: Job, _ row: Deployment) {
+    mutating func watch(_ job: Job, _ row: Deployment, hasFailures: Bool) {
         let record = job.record
         // The job has not shown that its dependents, or the rest of its pool, may follow.
         guard record.job?.isStoppedByUser != true else {
@@ -86,8 +86,11 @@ extension DeploymentScan {
             return self.judge(
                 job, .failed, "is waiting for \(dependency.key), which is not running")
         }
-        let progress =
-            dependency?.mark.isInProgress == true ? .unbounded : self.progress(job.key, record)
+        // A deletion comes after this wait, and a failure can hold a staged change back for good.
+        let comesFirst = dependency.map {
+            $0.phase == .started || $0.mark.isPending && $0.change != .delete && !hasFailures
+        }
+        let progress = comesFirst == true ? .unbounded : self.progress(job.key, record)
         let reason =
             unmet?.text ?? (hasHost ? nil : self.cache.noHostReason(spec.placement))
             ?? (record.holder?.isReady == false ? spec.readinessText : nil)

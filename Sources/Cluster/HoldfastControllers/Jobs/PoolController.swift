@@ -196,6 +196,13 @@ struct PoolController: Controller {
             if others.contains(where: { $0.record.isServing && $0.record.restarts <= 1 }) {
                 return nil
             }
+            if next.move == nil,
+                others.contains(where: {
+                    $0.condition == .broken && Self.isBeingReplaced($0.record, beside: next.record)
+                })
+            {
+                return nil
+            }
             return confirm(broken.key)
                 ?? refuse("it is the last instance that works; repair or stop \(broken.key)")
         }
@@ -228,6 +235,17 @@ struct PoolController: Controller {
                 Waiter(key: key, record: record, turn: turn, minimumHealthyTime: minimum))
         }
         return waiters
+    }
+
+    /// Returns whether the deployment that has marked `record` is about to change a sibling, or is watching it.
+    ///
+    /// Other dependencies could hold the sibling's change back for good.
+    private static func isBeingReplaced(_ sibling: KeyRecord, beside record: KeyRecord) -> Bool {
+        guard let mark = sibling.mark, mark.number == record.fence, mark.isInProgress,
+            mark.attempt.change != .delete
+        else { return false }
+        return !mark.isPending
+            || mark.target?.spec?.dependencies == record.mark?.target?.spec?.dependencies
     }
 
     /// Returns whether a sibling has failed in the deployment that has marked `record`.

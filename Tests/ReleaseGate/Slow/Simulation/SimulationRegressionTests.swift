@@ -70,6 +70,17 @@ import Testing
         #expect(simulation.violation == nil, "holdfast-simulate --profile distance --seed \(seed)")
     }
 
+    // - 7301445: A revert waited for a dependency that it would only delete afterward.
+    // - 7301732: A broken instance that a release was about to replace made that release fail.
+    @Test(
+        "Seeds of the deployments profile that once failed now pass",
+        arguments: [7_301_445, 7_301_732] as [UInt64])
+    func deploymentSeeds(seed: UInt64) {
+        var simulation = Simulation(FaultProfile.deployments.settings(seed: seed))
+        simulation.runToEnd()
+        #expect(simulation.violation == nil)
+    }
+
     @Test("A request for all records gets a response although its host stops being a voter")
     func readerOfFormerVoter() {
         var simulation = Simulation(FaultProfile.members.settings(seed: 327_011_272))
