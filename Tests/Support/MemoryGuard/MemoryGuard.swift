@@ -38,7 +38,7 @@ package struct MemoryGuard: Sendable {
 
     package var incarnation: UInt64 { self.machine.incarnation }
 
-    /// What the guard would tell an agent that connects now.
+    /// The reports that an agent would receive if it connected now.
     private var greeting: [GuardReport] {
         var copy = self
         return copy.receive(.agentConnected)

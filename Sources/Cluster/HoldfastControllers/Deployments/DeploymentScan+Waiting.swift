@@ -86,7 +86,7 @@ extension DeploymentScan {
             return self.judge(
                 job, .failed, "is waiting for \(dependency.key), which is not running")
         }
-        // A deletion comes after this wait, and a failure can hold a staged change back for good.
+        // A deletion comes after this wait, and a failure can hold a staged change back permanently.
         let comesFirst = dependency.map {
             $0.phase == .started || $0.mark.isPending && $0.change != .delete && !hasFailures
         }

@@ -239,7 +239,7 @@ struct PoolController: Controller {
 
     /// Returns whether the deployment that has marked `record` is about to change a sibling, or is watching it.
     ///
-    /// Other dependencies could hold the sibling's change back for good.
+    /// Other dependencies could hold the sibling's change back permanently.
     private static func isBeingReplaced(_ sibling: KeyRecord, beside record: KeyRecord) -> Bool {
         guard let mark = sibling.mark, mark.number == record.fence, mark.isInProgress,
             mark.attempt.change != .delete
