@@ -3,6 +3,14 @@ package import HoldfastJSON
 
 // This is a module of its own, because the static `holdfast` reads JSON and links no Foundation.
 extension JSON {
+    private static let compactEncoder = Self.makeEncoder([])
+
+    private static func makeEncoder(_ format: JSONEncoder.OutputFormatting) -> JSONEncoder {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes, format]
+        return encoder
+    }
+
     /// Encodes a document as JSON text that is safe to print to a terminal.
     ///
     /// Fields are sorted by name, so that equal documents produce identical text. With `pretty`,
@@ -13,9 +21,7 @@ extension JSON {
     package static func encode(
         _ document: some Encodable, pretty: Bool = false
     ) throws(JSONError) -> [UInt8] {
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-        if pretty { encoder.outputFormatting.insert(.prettyPrinted) }
+        let encoder = pretty ? Self.makeEncoder(.prettyPrinted) : Self.compactEncoder
         let bytes: [UInt8]
         do {
             bytes = try encoder.encode(document).withUnsafeBytes { Array($0) }

@@ -111,12 +111,13 @@ package final class Mailbox<Message: Sendable>: Sendable {
         guard let receive = self.batch.value.receive else { return }
         let deadline = NIODeadline.now() + self.timeSlice
         var messages = exchange(&self.batch.value.messages, with: [])
-        while true {
-            if messages.isEmpty { messages = self.fetchMessages()[...] }
-            guard let message = messages.popFirst() else { return }
+        if messages.isEmpty { messages = self.fetchMessages()[...] }
+        while let message = messages.popFirst() {
             receive(message)
-            guard NIODeadline.now() < deadline else { break }
+            if messages.isEmpty { messages = self.fetchMessages()[...] }
+            guard !messages.isEmpty, NIODeadline.now() < deadline else { break }
         }
+        guard !messages.isEmpty else { return }
         self.batch.value.messages = messages
         self.loop.call(after: TimeAmount(Duration.nextLoopIteration)) { self.deliver() }
     }

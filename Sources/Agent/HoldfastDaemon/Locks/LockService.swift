@@ -442,10 +442,9 @@ final class LockService {
             return subscription.subscriber(.element(grant))
         }
         grant.containment = nil
+        guard needsValidity else { return subscription.subscriber(.element(grant)) }
         self.node.refresh {
-            if needsValidity {
-                grant.validUntil = self.validity(self.softDeadline ?? latest, for: subscription)
-            }
+            grant.validUntil = self.validity(self.softDeadline ?? latest, for: subscription)
             self.subscriptions[id]?.subscriber(.element(grant))
         }
     }
