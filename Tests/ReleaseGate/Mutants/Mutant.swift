@@ -755,6 +755,10 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c36FailureStopsAllSteps
     /// A deployment waits forever for a job that cannot start.
     case c36WaitHasTimeout
+    /// A deployment waits forever for jobs that wait for each other.
+    case c36CycleHasTimeout
+    /// An instance takes its turn before a sibling has succeeded that changed without one.
+    case c36ChangedSiblingIsAwaited
     /// A deployment stops a run although no host can run the new definition.
     case c36StopNeedsHost
     /// The revisions of a failed deployment stay confirmed.

@@ -47,6 +47,40 @@ extension MutationTest {
             $0.commit(Jobs.release(2, of: [Jobs.database]))
             $0.awaitEnd(as: .succeeded)
         },
+        Self.scripted(.c36CycleHasTimeout, "two jobs wait for each other", .deploymentsEnd) {
+            // The API refuses such a file, but two simultaneous requests can each add half of a cycle.
+            let keys = [Jobs.newJob, Jobs.database]
+            let jobs = zip(Jobs.release(2, of: keys), keys.reversed()).map { job, dependency in
+                var spec = job.1.spec ?? JobSpec(command: [])
+                spec.dependencies = [dependency]
+                return (job.0, DeploymentTarget(spec))
+            }
+            for job in jobs {
+                $0.apply([job])
+                $0.awaitEnd(as: .succeeded)
+            }
+            for key in keys { $0.simulation.endChild(of: key, code: 1) }
+            $0.simulation.run(for: .seconds(1))
+            $0.apply(jobs)
+            $0.awaitEnd(as: .failed)
+        },
+        Self.scripted(
+            .c36ChangedSiblingIsAwaited, "an instance ends out of turn", .stopsDoNotOverlap
+        ) {
+            let target = (($0.simulation.holder(of: Jobs.pool[2]) ?? 0) + 1) % 3
+            $0.simulation.request(
+                .change(Jobs.pool[2], .move(to: $0.simulation.names[target])), on: 0)
+            $0.simulation.run(for: .seconds(2))
+            $0.options.minimumHealthyTime = .seconds(20)
+            $0.apply(Jobs.release(2, of: Array(Jobs.pool.prefix(2))))
+            $0.simulation.run(for: .seconds(1))
+            guard $0.simulation.chosen(Jobs.pool[0])?.mark?.attempt.phase == .waiting else {
+                return
+            }
+            $0.simulation.endChild(of: Jobs.pool[1], code: 1)
+            $0.expectUnchanged(Jobs.pool[0], for: .seconds(18))
+            $0.awaitEnd(as: .succeeded)
+        },
         Self.scripted(.c33OnlyConfirmedIsSkipped, "a bad release is repeated", .successIsTrue) {
             for _ in 0..<2 {
                 $0.apply(Jobs.release(2, of: [Jobs.database], isGood: false))

@@ -42,9 +42,7 @@ extension DeploymentScan {
         for job in changes where job.mark.attempt.hasRelapsed && job.phase == .succeeded {
             self.judge(job, .failed)
         }
-        for job in changes where job.phase == .started && !gates.contains(job.key) {
-            self.watch(job, row, hasFailures: !failures.isEmpty)
-        }
+        self.watch(changes.filter { $0.phase == .started && !gates.contains($0.key) }, row)
         self.row?.waitsFor = self.waitsFor.map(RunDetails.truncated)
         guard self.requests.isEmpty, self.waitsFor == nil else { return }
         let held = changes.first { !$0.phase.isApplied }
@@ -83,18 +81,24 @@ extension DeploymentScan {
         _ jobs: [Job], _ failures: [Job], isHalted: Bool, _ row: Deployment, _ gates: inout Set<Key>
     ) {
         let failedPools = Set(failures.compactMap(\.key.template))
-        var busyPools = Set(
-            jobs.filter { $0.phase == .started || $0.phase == .waiting }.compactMap(\.key.template))
+        let watchedPools = Set(jobs.filter { $0.phase == .started }.compactMap(\.key.template))
+        var busyPools = watchedPools.union(
+            jobs.filter { $0.phase == .waiting }.compactMap(\.key.template))
         var (turns, awaited) = ([Job](), [Key: [Job]]())
         for job in jobs where job.phase.isPending {
             let hasFailedSibling = job.key.template.map(failedPools.contains) == true
             if job.phase == .waiting {
-                if isHalted || hasFailedSibling {
+                if isHalted || hasFailedSibling
+                    || !failures.isEmpty && self.obstacles(to: job).isHeld
+                {
                     self.judge(job, .blocked, "\(failures[0].key) has failed")
                 } else if self.awaitsHost(job, row) {
                     continue
                 } else if job.record.isServing {
                     self.waitsFor = self.waitsFor ?? "the other instances, before \(job.key) stops"
+                    if job.key.template.map(watchedPools.contains) != true {
+                        self.hasTimedWait = true
+                    }
                 } else {
                     self.promote(job)
                 }

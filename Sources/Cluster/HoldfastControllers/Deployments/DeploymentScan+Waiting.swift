@@ -50,8 +50,26 @@ struct DeploymentWait: Sendable {
 
 /// Waits for changed jobs and for migrations.
 extension DeploymentScan {
-    /// Decides the outcome of a job that has its target, or keeps waiting for it.
-    mutating func watch(_ job: Job, _ row: Deployment, hasFailures: Bool) {
+    /// Decides the outcomes of the jobs that have their targets, or keeps waiting for them.
+    ///
+    /// A job that waits for another job of the deployment has no limit while any other wait has one. Without such a
+    /// wait, the dependency is part of a cycle, is held back by a failure, or is deleted only afterward.
+    mutating func watch(_ jobs: [Job], _ row: Deployment) {
+        var dependents: [Job] = []
+        for job in jobs {
+            let unmet = self.cache.unmetDependency(of: job.key, job.record, at: self.time)
+            if unmet.flatMap({ self.job($0.key) })?.mark.isInProgress == true {
+                dependents.append(job)
+            } else {
+                self.watch(job, row, isQueued: false)
+            }
+        }
+        // mutant c36CycleHasTimeout: true
+        let isQueued = self.hasTimedWait || !self.requests.isEmpty
+        for job in dependents { self.watch(job, row, isQueued: isQueued) }
+    }
+
+    private mutating func watch(_ job: Job, _ row: Deployment, isQueued: Bool) {
         let record = job.record
         // The job has not shown that its dependents, or the rest of its pool, may follow.
         guard record.job?.isStoppedByUser != true else {
@@ -86,11 +104,7 @@ extension DeploymentScan {
             return self.judge(
                 job, .failed, "is waiting for \(dependency.key), which is not running")
         }
-        // A deletion comes after this wait, and a failure can hold a staged change back permanently.
-        let comesFirst = dependency.map {
-            $0.phase == .started || $0.mark.isPending && $0.change != .delete && !hasFailures
-        }
-        let progress = comesFirst == true ? .unbounded : self.progress(job.key, record)
+        let progress = isQueued ? .unbounded : self.progress(job.key, record)
         let reason =
             unmet?.text ?? (hasHost ? nil : self.cache.noHostReason(spec.placement))
             ?? (record.holder?.isReady == false ? spec.readinessText : nil)
@@ -168,6 +182,7 @@ extension DeploymentScan {
     }
 
     private mutating func wait(_ text: @autoclosure () -> String) {
+        self.hasTimedWait = true
         if self.waitsFor == nil { self.waitsFor = text() }
     }
 

@@ -45,6 +45,8 @@ struct DeploymentScan {
     let earlierWaits: [Key: DeploymentWait]
     /// The object of the first wait.
     var waitsFor: String?
+    /// Whether the deployment waits for something that ends by itself.
+    var hasTimedWait = false
     var obstacles: [Key: Obstacles] = [:]
     /// The dependencies of all jobs, which only some one-time jobs need.
     var dependencies: Set<Key>?

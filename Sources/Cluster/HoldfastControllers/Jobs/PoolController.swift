@@ -175,6 +175,12 @@ struct PoolController: Controller {
         {
             return nil
         }
+        // A sibling that ended meanwhile has changed without a turn, and must first prove the release.
+        // mutant c36ChangedSiblingIsAwaited: false
+        let hasUnprovenSibling = others.contains {
+            Self.phase(of: $0.record, beside: next.record) == .started
+        }
+        if next.move == nil, hasUnprovenSibling { return nil }
         if next.move == nil, let spec = next.record.mark?.target?.spec ?? next.record.job?.spec,
             cache.placementObstacle(replacing: next.record, by: spec) != nil
         {
@@ -237,15 +243,25 @@ struct PoolController: Controller {
         return waiters
     }
 
-    /// Returns whether the deployment that has marked `record` is about to change a sibling, or is watching it.
+    /// Returns the phase of a sibling that the deployment of `record` has yet to change or to judge.
+    private static func phase(of sibling: KeyRecord, beside record: KeyRecord) -> DeploymentMark
+        .Phase?
+    {
+        guard let mark = sibling.mark, mark.number == record.fence, mark.isInProgress,
+            mark.isRevert == record.mark?.isRevert, mark.attempt.change != .delete
+        else { return nil }
+        return mark.attempt.phase
+    }
+
+    /// Returns whether the deployment that has marked `record` is about to change a sibling.
     ///
     /// Other dependencies could hold the sibling's change back permanently.
     private static func isBeingReplaced(_ sibling: KeyRecord, beside record: KeyRecord) -> Bool {
-        guard let mark = sibling.mark, mark.number == record.fence, mark.isInProgress,
-            mark.attempt.change != .delete
-        else { return false }
-        return !mark.isPending
-            || mark.target?.spec?.dependencies == record.mark?.target?.spec?.dependencies
+        func dependencies(_ record: KeyRecord) -> [Key]? {
+            (record.mark?.target?.spec ?? record.job?.spec)?.dependencies
+        }
+        return Self.phase(of: sibling, beside: record) != nil
+            && dependencies(sibling) == dependencies(record)
     }
 
     /// Returns whether a sibling has failed in the deployment that has marked `record`.

@@ -143,7 +143,7 @@ extension EndToEndTests {
                 let client = try cluster.startShell(
                     """
                     for round in $(seq 5000); do
-                        test -e enough && break
+                        test -e enough -a $round -gt 51 && break
                         for target in {1,2,3}' \(ports)'{1,2,3} none; do
                             test "$target" = none && { echo "failed at $(date +%T)"; break; }
                             echo hi | timeout 0.5 \(peer) ask $target 2> /dev/null | grep -q bye && { echo ok; break; }

@@ -71,6 +71,14 @@ package struct DeploymentScenario {
         self.send(plan.jobs.map(DeploymentRequest.Job.init))
     }
 
+    /// Runs for some time, and requires that an instance keeps its run.
+    package mutating func expectUnchanged(_ key: Key, for duration: Duration) {
+        let token = self.simulation.chosen(key)?.token
+        guard self.simulation.run(within: duration, until: { $0.chosen(key)?.token != token })
+        else { return }
+        self.simulation.checker.fail(.stopsDoNotOverlap, "\(key) was stopped too early")
+    }
+
     /// Waits until all deployments have ended, and requires that the last one has this state.
     package mutating func awaitEnd(as state: Deployment.State) {
         let hasEnded = self.simulation.run(within: .seconds(90)) {
