@@ -49,19 +49,10 @@ extension MutationTest {
         },
         Self.scripted(.c36CycleHasTimeout, "two jobs wait for each other", .deploymentsEnd) {
             // The API refuses such a file, but two simultaneous requests can each add half of a cycle.
-            let keys = [Jobs.newJob, Jobs.database]
-            let jobs = zip(Jobs.release(2, of: keys), keys.reversed()).map { job, dependency in
-                var spec = job.1.spec ?? JobSpec(command: [])
-                spec.dependencies = [dependency]
-                return (job.0, DeploymentTarget(spec))
-            }
-            for job in jobs {
-                $0.apply([job])
-                $0.awaitEnd(as: .succeeded)
-            }
-            for key in keys { $0.simulation.endChild(of: key, code: 1) }
-            $0.simulation.run(for: .seconds(1))
-            $0.apply(jobs)
+            let waiting = Jobs.release(1, of: [Jobs.otherJob], after: Jobs.newJob)
+            $0.apply(waiting + Jobs.release(1, of: [Jobs.newJob], hasHost: false))
+            $0.awaitEnd(as: .failed)
+            $0.apply(waiting + Jobs.release(2, of: [Jobs.newJob], after: Jobs.otherJob))
             $0.awaitEnd(as: .failed)
         },
         Self.scripted(

@@ -146,8 +146,19 @@ extension DeploymentScan {
         let isHeld = job.record.holder.map { !self.cache.isClosed($0.session) } == true
         promotion.isStranded =
             job.mark.isInstance && !promotion.hasHost && !isHeld && job.record.token > 0
-            && old?.placement == spec.placement
+            && old?.placement == spec.placement && self.hasSiblingWithHost(job)
         self.send(.promote(promotion), to: job, needsClusterTime: spec.schedule != nil)
+    }
+
+    /// Returns whether another instance stays in the job's pool, and can show that the release works.
+    private func hasSiblingWithHost(_ job: Job) -> Bool {
+        (job.key.template.flatMap { self.cache.index.pools[$0]?.all } ?? []).contains { key in
+            guard let record = self.cache.keys[key]?.record, record.job?.isStoppedByUser != true,
+                record.mark?.isPending != true || record.mark?.attempt.change != .delete,
+                let spec = record.mark?.target?.spec ?? record.job?.spec
+            else { return false }
+            return self.cache.hasHost(for: spec.placement, among: self.candidates)
+        }
     }
 
     /// Returns whether the job must wait for a job of this deployment, and the one-time jobs that it waits for.
@@ -199,6 +210,10 @@ extension DeploymentScan {
                 $0?.isOneTime == true && $0?.restart.condition != .never
             })
         else { return false }
+        return self.isDependency(job.key)
+    }
+
+    mutating func isDependency(_ key: Key) -> Bool {
         if self.dependencies == nil { self.cost += self.cache.keys.count / 10 }
         let all =
             self.dependencies
@@ -207,7 +222,7 @@ extension DeploymentScan {
                     ($0.job?.spec.dependencies ?? []) + ($0.mark?.target?.spec?.dependencies ?? [])
                 })
         self.dependencies = all
-        return all.contains(job.key)
+        return all.contains(key)
     }
 
     // MARK: Deletion

@@ -87,8 +87,18 @@ extension DeploymentScan {
             record.isScheduled || !spec.hasOwnProcess
             ? hasHost
             : record.idleReason == .finished || last?.status == .succeeded && record.holder == nil
-        guard !isDone else { return self.judge(job, .succeeded) }
         let minimum = row.options.minimumHealthyTime
+        // The rest of the pool would follow, and nothing of it would run.
+        if isDone, job.mark.isInstance, !record.isScheduled, record.shouldRun, let last,
+            last.duration < minimum
+        {
+            let time = DurationFormat.format(minimum)
+            return self.judge(job, .failed, "exited before its minimum healthy time of \(time)")
+        }
+        guard !isDone else { return self.judge(job, .succeeded) }
+        if record.holder != nil, record.awaitsSuccess, self.isDependency(job.key) {
+            return self.awaitSuccess(of: job.key, for: [], row)
+        }
         if !record.isScheduled, let uptime = self.cache.readyTime(of: job.key, record, at: self.now)
         {
             // mutant c36MinimumHealthyTime: true
@@ -143,16 +153,46 @@ extension DeploymentScan {
 
     /// Returns whether the job's change must wait, because it would interrupt a migration (C35).
     mutating func awaitsMigration(_ job: Job, _ row: Deployment) -> Bool {
-        guard job.record.holder != nil, job.record.isInterruptedByMark,
+        guard job.record.holder != nil, job.record.isInterruptedByMark else { return false }
+        let isMigration =
             job.record.runsMigration()
-                || job.record.runsMigration(hasDependent: self.hasDependent(job))
-        else { return false }
+            || job.record.runsMigration(hasDependent: self.hasDependent(job))
+        guard let key = isMigration ? job.key : self.migration(needing: job.key) else {
+            return false
+        }
         if self.hasExpired(job.key, job.record, .unbounded, row) {
-            self.judge(job, .blocked, "it is still running, and only 'holdfast stop' interrupts it")
+            let subject = isMigration ? "it" : "its dependent \(key)"
+            self.judge(
+                job, .blocked, "\(subject) is still running, and only 'holdfast stop' interrupts it"
+            )
         } else {
-            self.wait("the present run of \(job.key) to end")
+            self.wait("the present run of \(key) to end")
         }
         return true
+    }
+
+    /// Returns a running migration that depends on a job, directly or not, and whose end something awaits.
+    ///
+    /// Any other job with `restart: never` may be meant to run forever.
+    private mutating func migration(needing key: Key) -> Key? {
+        if let known = self.migrationsByDependency { return known[key] }
+        self.cost += self.cache.keys.count / 10
+        let running = self.cache.keys.filter { $0.value.record.runsMigration(hasDependent: true) }
+        var found: [Key: Key] = [:]
+        for (migration, cached) in running.sorted(by: { $0.key < $1.key }) {
+            let record = cached.record
+            var pending = record.job?.spec.dependencies ?? []
+            let isReplaced =
+                record.mark?.isPending == true && record.isInterruptedByMark
+                && record.runsMigration()
+            guard !pending.isEmpty, isReplaced || self.isDependency(migration) else { continue }
+            while let next = pending.popLast() {
+                guard found.updateValue(migration, forKey: next) == nil else { continue }
+                pending += self.cache.keys[next]?.record.job?.spec.dependencies ?? []
+            }
+        }
+        self.migrationsByDependency = found
+        return found[key]
     }
 
     /// Returns whether the job's change must wait, because it would stop a run that no host could replace.

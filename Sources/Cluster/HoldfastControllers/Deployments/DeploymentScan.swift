@@ -50,6 +50,7 @@ struct DeploymentScan {
     var obstacles: [Key: Obstacles] = [:]
     /// The dependencies of all jobs, which only some one-time jobs need.
     var dependencies: Set<Key>?
+    var migrationsByDependency: [Key: Key]?
     let candidates: [PlacementOrder.Candidate]
 
     var time: WallTime { self.cache.clusterTime(at: self.now) }

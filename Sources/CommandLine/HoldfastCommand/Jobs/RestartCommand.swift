@@ -78,6 +78,9 @@ struct RestartCommand: ParsableCommand {
         }
         try watcher.follow(waits: !self.waitOptions.noWait, remedy: nil) { rows, _ in
             for row in rows where row.runs == true || self.waitOptions.noWait {
+                if let note = row.note {
+                    Output.error("warning: \(TerminalSanitizer.shellQuote(row.key)) \(note)")
+                }
                 // The job has worked, whatever has happened since.
                 if let status = row.status { try? self.show(status, isNamed: true) }
             }

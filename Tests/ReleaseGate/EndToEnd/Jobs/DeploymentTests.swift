@@ -194,6 +194,56 @@ extension EndToEndTests {
             }
         }
 
+        @Test("C35: A deployment sees the end of a migration, and keeps its database until then")
+        func slowMigration() throws {
+            try Cluster.runFormed(Cluster.Options(size: 1)) { cluster in
+                func release(database: Int, _ script: String) throws {
+                    try Self.write(
+                        """
+                          db: {command: [sleep, '100\(database)']}
+                          migrate: {shell: '\(script)', restart: never, depends_on: db}
+                          web: {command: [sleep, '1000'], depends_on: migrate}
+                        """, cluster)
+                }
+                let apply = "holdfast apply jobs.yaml --min-healthy-time 500ms"
+                try release(database: 1, "true")
+                try cluster.expectCommand(apply)
+                try release(database: 1, "sleep 3; exit 1")
+                try cluster.expectCommand(apply, status: 1, prints: "did not succeed")
+                try release(database: 1, "sleep 1000")
+                try cluster.expectCommand(apply + " --no-wait")
+                let runs = try ["db", "migrate"].map { try cluster.waitUntilRunning($0) }
+                try release(database: 2, "true")
+                try cluster.expectCommand(
+                    apply + " --timeout 2s", status: 1,
+                    prints: "its dependent migrate is still running")
+                #expect(try cluster.waitUntilRunning("db").token == runs[0].token)
+            }
+        }
+
+        @Test(
+            "C36: A release that no instance has run for its healthy time fails, and spares the pool"
+        )
+        func unprovenRelease() throws {
+            try Cluster.runFormed { cluster in
+                let placement = "hosts: {require: {host: h%i}}"
+                try Self.write("  w@: {shell: sleep 1000, instances: 2, \(placement)}", cluster)
+                try cluster.expectCommand("holdfast apply jobs.yaml")
+                let run = try cluster.waitUntilRunning("w@2")
+                try Self.write("  w@: {shell: exit 0, instances: 2, \(placement)}", cluster)
+                try cluster.expectCommand(
+                    "holdfast apply jobs.yaml --auto-revert --min-healthy-time 3s", status: 1,
+                    prints: "exited before its minimum healthy time")
+                cluster.hosts[0].kill()
+                let other = cluster.hosts[1]
+                try cluster.retryUntilSuccess("holdfast ps | grep 'no available host'", at: other)
+                try Self.write("  w@: {shell: sleep 1001, instances: 1, \(placement)}", cluster)
+                try cluster.expectCommand(
+                    "holdfast apply jobs.yaml --timeout 2s", at: other, status: 1)
+                #expect(try cluster.waitUntilRunning("w@2", at: other).token == run.token)
+            }
+        }
+
         @Test("C36: A change that no host could run leaves the service running")
         func changeWithoutHost() throws {
             try Cluster.runFormed(Cluster.Options(size: 1)) { cluster in

@@ -10,6 +10,8 @@ package struct DeploymentScenario {
     package static let database = DeploymentWorkload.database
     /// A job that the first release does not have.
     package static let newJob = DeploymentWorkload.report
+    /// An instance that the first release does not have.
+    package static let otherJob = DeploymentWorkload.pool[3]
 
     package var simulation: Simulation
     /// The options of the following deployments.
@@ -32,7 +34,8 @@ package struct DeploymentScenario {
 
     /// Returns a version of some jobs, whose runs fail unless `isGood`.
     package static func release(
-        _ version: Int, of keys: [Key], isGood: Bool = true, hasHost: Bool = true
+        _ version: Int, of keys: [Key], isGood: Bool = true, hasHost: Bool = true,
+        after dependency: Key? = nil
     ) -> [(Key, DeploymentTarget)] {
         keys.map { key in
             var spec = JobSpec(command: ["job", "\(version)"])
@@ -43,6 +46,7 @@ package struct DeploymentScenario {
             spec.environment =
                 SimulatedJobBehavior(exitCode: !isGood ? 1 : isMigration ? 0 : nil).environment
             if key.template != nil { spec.dependencies = [Self.migration] }
+            if let dependency { spec.dependencies = [dependency] }
             if !hasHost { spec.placement.require = [.init(name: "gpu", value: "yes")] }
             return (key, DeploymentTarget(spec))
         }
