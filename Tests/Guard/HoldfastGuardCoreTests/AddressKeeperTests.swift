@@ -70,6 +70,14 @@ final class AddressKeeperTests {
         #expect(self.announcementCount == 2)
     }
 
+    @Test("An address that another program has rewritten gets its mark and its lifetime back")
+    func rewritten() throws {
+        #expect(try self.run(rounds: 5) == .held)
+        self.network.taken = exchange(&self.network.floating, with: [])
+        #expect(try self.run(rounds: 1) == .held)
+        #expect(self.network.floating == self.network.taken)
+    }
+
     @Test("An address never remains as the only one of its subnet")
     func source() throws {
         #expect(try self.run(rounds: 5) == .held)

@@ -64,7 +64,7 @@ struct AddressKeeperProcess {
                 }
                 continue
             }
-            network.taken.insert(each.prefix.bytes)
+            network.taken.append(address)
             if each.prefix.bytes.count == 4 { seen.insert(each.interface) }
             guard !each.isFloating, !each.isTentative, subnets.contains(each.prefix.subnet) else {
                 continue

@@ -22,8 +22,8 @@ package struct AddressKeeper: Sendable {
         package var leading: Set<Address> = []
         /// The host's own addresses that programs can use.
         package var own: [Address] = []
-        /// The bytes of all addresses without this guard's mark.
-        package var taken: Set<[UInt8]> = []
+        /// All addresses without this guard's mark.
+        package var taken: [Address] = []
         /// The interfaces that are up and have a carrier.
         package var upLinks: Set<UInt32> = []
         /// The bytes of the addresses for which a machine has answered since the last round, by interface.
@@ -79,7 +79,8 @@ package struct AddressKeeper: Sendable {
     package mutating func apply(
         _ order: AddressOrder, to network: Network?, at now: ClockReading, _ perform: Performer
     ) -> AddressReport {
-        let before = exchange(&self, with: Self())
+        var before = exchange(&self, with: Self())
+        let network = network.map { before.reclaimRewritten(in: $0, at: now) }
         self.now = now
         var states = order.entries.map { entry -> AddressReport.State in
             guard entry.isWanted, let network, let lease = order.lease,
@@ -99,6 +100,22 @@ package struct AddressKeeper: Sendable {
             if remaining?.isEmpty == true || hasExpired { states[index] = .gone }
         }
         return AddressReport(order: order, states: states)
+    }
+
+    /// Counts the addresses as floating again from which another program has just erased the mark and the lifetime.
+    private mutating func reclaimRewritten(in network: Network, at now: ClockReading) -> Network {
+        var network = network
+        for address in network.taken {
+            guard let holding = self.holdings[address], !now.hasReached(holding.expiry) else {
+                continue
+            }
+            // Only a renewal restores both.
+            self.holdings[address]?.expiry = now
+            network.floating.append(address)
+            network.taken.removeAll { $0 == address }
+            network.own.removeAll { $0 == address }
+        }
+        return network
     }
 
     /// Renews the addresses of one run, and adds the missing ones once all of their probes have ended.
@@ -151,7 +168,7 @@ package struct AddressKeeper: Sendable {
         -> Address
     {
         guard prefix.isHostAddress else { throw .refused("no host can have that address") }
-        guard !network.taken.contains(prefix.bytes) else {
+        guard !network.taken.contains(where: { $0.prefix.bytes == prefix.bytes }) else {
             throw .refused("the host already has that address")
         }
         let current = network.floating.first { $0.prefix.bytes == prefix.bytes }?.interface
