@@ -24,6 +24,7 @@ package final class AcceptorStore {
     package let acceptor: AcceptorID
 
     private let file: DurableDatabase
+    private var marker: CommitMarker
     private var database: SQLiteConnection { self.file.connection }
     private let saveRegister: SQLiteStatement
     private let deleteRegister: SQLiteStatement
@@ -77,7 +78,9 @@ package final class AcceptorStore {
         let file = try DurableDatabase(path: directory.storePath, Self.format, keeping: directory)
         let database = file.connection
         guard !file.isLogMissing || adopting else { throw .logMissing(directory: path) }
+        var marker = CommitMarker(in: directory.path)
         if file.isNew {
+            try marker.clear()
             let acceptor = try freshIdentity()
             try file.create(canShrink: true) { () throws(FatalStoreError) in
                 try Self.createTables(in: database, host: host, acceptor: acceptor)
@@ -96,6 +99,7 @@ package final class AcceptorStore {
         self.ceiling = metadata.ceiling
         self.commitNumber = try metadata.latestCommitNumber(in: database)
         self.file = file
+        self.marker = marker
         self.saveMetadata = try database.prepare(MetadataTable.upsertSQL)
         self.savePeer = try database.prepare(PeerWatermarkTable.upsertSQL)
         self.saveRegister = try database.prepare(RegisterTable.replaceSQL)
@@ -150,6 +154,10 @@ package final class AcceptorStore {
                 state.lostWrites = LostWriteEvidence(
                     expectedCommitNumber: max(self.file.watermarkNumber, self.commitNumber + 1),
                     storedCommitNumber: self.commitNumber, evidenceFile: self.file.watermarkPath)
+            } else if self.marker.number > self.commitNumber {
+                state.lostWrites = LostWriteEvidence(
+                    expectedCommitNumber: self.marker.number, storedCommitNumber: self.commitNumber,
+                    evidenceFile: self.marker.path)
             }
             return state
         }
@@ -221,6 +229,8 @@ package final class AcceptorStore {
                     .operation, commitNumber.bigEndianBytes, with: self.saveMetadata)
             }
         }
+        // Like the watermark, the evidence of a loss lasts until the first commit.
+        if self.marker.number > self.commitNumber { try self.marker.clear() }
         self.isAdopting = false
         self.ceiling = ceiling
         self.commitNumber = commitNumber
@@ -236,11 +246,14 @@ package final class AcceptorStore {
         }
     }
 
-    /// Checkpoints the write-ahead log if it has reached its size threshold.
+    /// Checkpoints the write-ahead log if it has reached its size threshold, and advances the `CommitMarker`.
     ///
     /// A checkpoint takes a few milliseconds, so calling this between commits keeps it off the
     /// commit path. Otherwise the next commit runs it.
-    package func checkpointIfDue() throws(FatalStoreError) { try self.file.checkpoint() }
+    package func checkpointIfDue() throws(FatalStoreError) {
+        try self.file.checkpoint()
+        self.marker.advance(to: self.commitNumber)
+    }
 
     /// Releases a batch of free database pages to the file system.
     ///

@@ -177,6 +177,35 @@ extension StorageTests {
             #expect(try self.fixture.load().lostWrites == nil)
         }
 
+        @Test("D1: A backup that is copied over the files is detected, until it is adopted")
+        func overwrittenInPlace() throws {
+            func commit(_ counter: UInt64, adopting: Bool = false) throws {
+                let store = try self.fixture.open(adopting: adopting)
+                try store.commit([.accepted("k", counter, [1])])
+                try store.checkpointIfDue()
+            }
+            try commit(1)
+            let backup = try FileManager.default.contentsOfDirectory(
+                at: URL(filePath: self.fixture.dataDirectory), includingPropertiesForKeys: nil
+            ).map { ($0, try Data(contentsOf: $0)) }
+            for counter in UInt64(2)...4 { try commit(counter) }
+            #expect(try self.fixture.load().lostWrites == nil)
+            for (file, content) in backup { try content.write(to: file) }
+            #expect(try self.fixture.load().lostWrites?.expectedCommitNumber == 4)
+            try commit(5, adopting: true)
+            #expect(try self.fixture.load().lostWrites == nil)
+        }
+
+        @Test("D6: The probe notices that the log of an open store was deleted")
+        func deletedWhileOpen() throws {
+            let store = try self.fixture.open()
+            let probe = DirectoryProbe(self.fixture.dataDirectory, hasStore: true)
+            #expect(probe.run() == 0)
+            try #require(unlink(self.fixture.walPath) == 0)
+            try store.commit([.ceiling(1)])
+            #expect(probe.run() == ESTALE)
+        }
+
         @Test("A stale, missing or corrupt commit watermark file is ignored", arguments: 0..<3)
         func unusableWatermark(variant: Int) throws {
             try self.fixture.open().commit([.accepted("k", 1, [1])])

@@ -221,7 +221,7 @@ final class LogReader {
 
     /// Reads or skips the next range of one run's output.
     ///
-    /// Returns `nil` if the file yields no bytes.
+    /// Returns `nil` if the file has just been truncated.
     private func readSegment(_ limit: Int, of remaining: Int) -> Step? {
         // A file that was empty when it was opened had no index yet.
         if self.index.count == 0 { self.index = self.files.index(of: self.inode) }
@@ -234,7 +234,12 @@ final class LogReader {
             return .inProgress
         }
         var bytes = self.bytes(at: self.offset, min(count, limit))
-        guard !bytes.isEmpty else { return nil }
+        guard !bytes.isEmpty else {
+            guard LogFileSet.Identity(self.descriptor)?.byteCount ?? 0 > self.offset, count > 0
+            else { return nil }
+            self.advance(by: count)
+            return .read(self.skipNotice(count, "the log file cannot be read"))
+        }
         if run != self.run { (self.run, self.isAtLineStart) = (run, true) }
         if self.filter.hasTimestamps {
             bytes = self.addTimestamps(bytes[...], by: entries[...], limit)

@@ -46,7 +46,7 @@ extension MembershipService {
             self.keyChainFullError)
         self.node.onDataLoop {
             // After a failed write, the file may be one key ahead of the connections.
-            let stored = try keys.loadOrCreate()
+            let stored = try keys.load()
             if stored.predecessorCount == HostKey.predecessorLimit, let fullChain {
                 throw fullChain
             }
@@ -62,7 +62,8 @@ extension MembershipService {
             } catch {
                 let failure = APIFailure(
                     status: 500, summary: "cannot store a new key", why: "\(error)",
-                    next: "check that the disk has free space, and run 'holdfast rekey' again",
+                    next:
+                        "check that the disk is mounted and has free space, and run 'holdfast rekey' again",
                     exit: .inputOutput)
                 completion(.failure(error as? APIFailure ?? failure))
             }

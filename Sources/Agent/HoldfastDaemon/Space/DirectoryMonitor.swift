@@ -67,13 +67,12 @@ final class DirectoryMonitor {
             if watch === self.data, watch.isStalled { self.node.submit(.dataProbeStalled(false)) }
             watch.waited = nil
             self.reportStalls()
-            self.node.setWarnings(
-                error == 0
-                    ? []
-                    : [
-                        "cannot use \(probe.directory): \(Errno(rawValue: error).fragment); check the disk and the kernel log"
-                    ],
-                about: probe.directory)
+            let text =
+                Errno(rawValue: error) == .staleNFSFileHandle
+                ? "the store in \(probe.directory) was deleted, replaced or unmounted, so this host loses its writes when "
+                    + "its agent restarts; run 'holdfast backup FILE' now"
+                : "cannot use \(probe.directory): \(Errno(rawValue: error).fragment); check the disk and the kernel log"
+            self.node.setWarnings(error == 0 ? [] : [text], about: probe.directory)
         }
     }
 

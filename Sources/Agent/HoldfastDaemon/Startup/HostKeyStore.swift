@@ -1,3 +1,4 @@
+import Glibc
 import HoldfastCore
 import HoldfastStorage
 import HoldfastTrust
@@ -16,6 +17,14 @@ struct HostKeyStore: Sendable {
         let key = try self.mappingErrors { try HostKey() }
         try self.store(key)
         return key
+    }
+
+    /// Returns the stored key of a running agent, which is missing if its disk is no longer mounted.
+    func load() throws(FatalStoreError) -> HostKey {
+        guard try HostPrivateKeyFile.read(in: self.directory) != nil else {
+            throw .systemCallFailed(.readKey, path: "\(self.directory)/key", errorNumber: ENOENT)
+        }
+        return try self.loadOrCreate()
     }
 
     /// Replaces the key file atomically.

@@ -289,12 +289,18 @@ package struct HostDiagnosis {
         guard !self.hostsRefusingKey.isEmpty, !self.isRemoved, self.foreignHosts.isEmpty else {
             return nil
         }
+        // The other hosts may have no copy of the data.
+        let steps =
+            self.status.quorum.isAvailable
+            ? [
+                "run 'holdfast remove HOST' here for each of them", "then run 'holdfast rekey'",
+                "then run holdfastd with --reset-data on those hosts, and join them again",
+            ] : self.advice?.rejoinSteps(self.host.text) ?? []
         return (
             "this host's key is rejected by \(Self.list(self.hostsRefusingKey)): the "
                 + "key file was lost, or is older than the last 'holdfast rekey'",
             "if you have the newest key file, put it into \(self.dataDirectory) and restart the "
-                + "agent. Otherwise, "
-                + (self.advice?.rejoinSteps(self.host.text) ?? []).joined(separator: "; ") + "."
+                + "agent. Otherwise, " + steps.joined(separator: "; ") + "."
         )
     }
 

@@ -51,7 +51,7 @@ package enum DecommissionMarker {
         guard mkdir(target, 0o700) == 0 || errno == EEXIST else {
             throw .systemCallFailed(.writeFile, path: target, errorNumber: errno)
         }
-        for name in Self.files {
+        for name in Self.files + CommitMarker.names(in: path) {
             let file = "\(path)/\(name)"
             let result = archive.isEmpty ? unlink(file) : rename(file, "\(target)/\(name)")
             guard result == 0 || errno == ENOENT else {

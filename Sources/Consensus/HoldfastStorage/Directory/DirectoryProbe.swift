@@ -6,19 +6,26 @@ package struct DirectoryProbe: Sendable {
     package let directory: String
     /// It stays open for the life of the process, because closing it would release SQLite's lock.
     private let store: CInt
+    /// The files into which SQLite keeps writing, even after they were deleted or replaced.
+    private var files: [String: FileIdentity] = [:]
 
     /// Creates a probe, which also reads from the device if the directory has the store.
     package init(_ directory: String, hasStore: Bool = false) {
         self.directory = directory
         self.store = hasStore ? open(directory + "/store.db", O_RDONLY | O_CLOEXEC) : -1
+        for path in [directory + "/store.db", directory + "/store.db-wal"] where hasStore {
+            self.files[path] = try? FileIdentity(of: path)
+        }
     }
 
     /// Waits for the file system and its device.
     ///
-    /// - Returns: The error number if either has failed, and otherwise 0.
+    /// - Returns: The error number if either has failed, `ESTALE` if the directory no longer has the store's files,
+    ///   and otherwise 0.
     package func run() -> CInt {
         // Linux waits for the right to write to the file system before it looks for the name.
         if rmdir(self.directory + "/.probe") != 0, errno == EIO || errno == EROFS { return errno }
-        return self.store >= 0 && holdfast_read_uncached(self.store) == -EIO ? EIO : 0
+        if self.store >= 0, holdfast_read_uncached(self.store) == -EIO { return EIO }
+        return self.files.allSatisfy { (try? FileIdentity(of: $0.key)) == $0.value } ? 0 : ESTALE
     }
 }
