@@ -340,6 +340,7 @@ package struct Node: ~Copyable, Sendable {
         case .diskStalled(let isStalled):
             self.session.diskStallStart = isStalled ? self.now.clocks : nil
             self.checkDisks()
+        case .rejectedAsRemoved(let host): self.externalStore.removalReporters.insert(host)
         case .storeNearlyFull(let isFull): self.externalStore.isNearlyFull = isFull
         case .directoryStalled(let isStalled):
             self.session.directoryStallStart = isStalled ? self.now.clocks : nil

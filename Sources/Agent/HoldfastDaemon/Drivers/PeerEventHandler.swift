@@ -28,6 +28,8 @@ final class PeerEventHandler: PeerNetworkDelegate {
     private let deliver: ([UInt8], HostName) -> Void
     /// Called with a peer whose connection has closed.
     var onDown: ((HostName) -> Void)?
+    /// Called each time that a peer rejects this host as removed.
+    var onRemoval: ((HostName) -> Void)?
     /// Called with the request of an unauthenticated host and a callback that sends the response.
     var onUnauthenticatedRequest:
         ((UnauthenticatedPeerRequest, @escaping ([UInt8]) -> Void) -> Void)?
@@ -101,7 +103,10 @@ final class PeerEventHandler: PeerNetworkDelegate {
             self.lastRejections[host] = .now()
         }
         if status == .unknownSender, self.hostsUnawareOfThisHost.insert(host).inserted { return }
-        if status == .removed { self.isRemoved = true }
+        if status == .removed {
+            self.isRemoved = true
+            self.onRemoval?(host)
+        }
         if status == .wrongKey { self.hostsRejectingKey.insert(host) }
         let text = Self.rejectionReason(status, about: host)
         guard self.rejectionReasons[host] != text else { return }

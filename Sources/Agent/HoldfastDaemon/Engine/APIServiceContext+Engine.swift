@@ -57,7 +57,8 @@ extension APIServiceContext {
         let deletion = "copy it, and delete it with \(store.layout.deleteCommand(for: cluster))"
         let next =
             name == nil
-            ? "\(location.alternative). Only if no cluster needs that data, \(deletion)"
+            ? "if this cluster was restored on other hosts, a recovery here would run every job twice: run holdfastd "
+                + "with --reset-data, and join those hosts. Otherwise, \(location.alternative). Only if no cluster needs that data, \(deletion)"
             : "to add this host to that cluster, use 'holdfast join'. If all of its hosts are lost, "
                 + "continue with its data: 'holdfast init \(shell: cluster) --from store'. For a separate "
                 + "cluster, \(location.alternative)"

@@ -232,8 +232,9 @@ struct EngineAdvice {
         case .empty:
             "set 'engine' to the same store as on the other hosts, and restart the agent"
         case .foreign:
-            "check that 'engine' names the right store. If an old snapshot was restored "
-                + "there, 'holdfast recover' says how to replace it"
+            "check that 'engine' names the right store. If this cluster was restored on other hosts, run holdfastd "
+                + "with --reset-data here, and join them. If an old snapshot was restored "
+                + "in the store, 'holdfast recover' says how to replace it"
         }
     }
 }

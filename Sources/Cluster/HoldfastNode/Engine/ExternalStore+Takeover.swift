@@ -126,7 +126,13 @@ extension ExternalStore {
         }
         self.raiseWatermark(to: head.watermark)
         if hasAdvanced, head.state != .loading { self.promiser.hasSeenCommit = true }
-        if isListed {
+        if hasAdvanced { self.removalReporters = [] }
+        // V7: the store may be from before the removal, and its voter no longer asks this host for promises.
+        let isRemoved = context.members.contains {
+            self.removalReporters.contains($0.host)
+                && (head.voter.acceptor == $0.acceptor || head.standbys.contains($0.acceptor))
+        }
+        if isListed, !isRemoved {
             self.takeOverIfDue(from: head, unchangedSince: since, hasAdvanced, context, &outbox)
         }
         // mutant v4ReadSwapProvesNothing: true

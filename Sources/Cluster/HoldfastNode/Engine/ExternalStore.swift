@@ -160,6 +160,8 @@ struct ExternalStore: Sendable {
     var isIsolated = false
     /// Whether the commits that change no row are paced, because each takes space in the store (D5).
     var isNearlyFull = false
+    /// The peers that have reported this host's removal since it last saw the head advance (V7).
+    var removalReporters: Set<HostName> = []
 
     /// The monotonic time at which the latest read or commit of the head was created.
     var lastCallNanoseconds = Int64.min / 2

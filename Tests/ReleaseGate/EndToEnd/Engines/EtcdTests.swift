@@ -231,6 +231,31 @@ extension EndToEndTests {
             }
         }
 
+        @Test("A removed host does not take over a store from before its removal (V7)")
+        func removedHostReturns() throws {
+            var options = Self.options(2)
+            options.isNetworked = true
+            try Cluster.runFormed(options) { cluster in
+                let (etcd, removed) = (try #require(cluster.etcd), cluster.hosts[1])
+                var (command, log) = cluster.recorder("web")
+                try cluster.apply("  web: {command: \(command), hosts: {prefer: {host: h1}}}")
+                let run = try cluster.waitUntilRunning("web", preferring: "h1")
+                removed.kill()
+                try etcd.saveSnapshot()
+                try cluster.retryUntilSuccess("holdfast remove h2")
+                try cluster.expectCommand("holdfast kv put late 1")
+                try cluster.network.cut("h1", "e1")
+                try etcd.restoreSnapshot()
+                try etcd.start()
+                try removed.start()
+                try removed.waitUntilResponding()
+                MonotonicClock.sleep(cluster.leaseSeconds * 3)
+                try cluster.expectCommand("! holdfast kv put late 2", at: removed)
+                log.readNewLines()
+                #expect(log.runs.last?.token == run.token && log.violations.isEmpty)
+            }
+        }
+
         @Test("Hosts that start after a restore run nothing until a recovery (V7)")
         func restoredWhileDown() throws {
             try Cluster.runFormed(Self.options(2)) { cluster in
