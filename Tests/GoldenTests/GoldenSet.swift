@@ -8,6 +8,8 @@ enum GoldenSet: String, CaseIterable {
     /// The gate's phase `models` generates this set.
     case models
     case openAPI = "openapi.json"
+    /// `Tests/Scripts/record-release` adds to this set, and nothing changes it.
+    case releases
     case simulator
 
     static let repository = URL(filePath: #filePath)

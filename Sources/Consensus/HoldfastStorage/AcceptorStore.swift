@@ -16,7 +16,7 @@ package final class AcceptorStore {
     /// The version of the on-disk format.
     ///
     /// It is incremented when older releases can no longer read the file.
-    package static let formatVersion: Int64 = 3
+    package static let formatVersion: Int64 = 4
 
     /// The acceptor ID, which identifies this data directory (M4).
     ///

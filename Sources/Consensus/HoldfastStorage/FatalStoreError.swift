@@ -90,6 +90,9 @@ package enum FatalStoreError: UserFacingError, Hashable {
         case .hostMismatch(_, let recorded, _): "set 'name: \(recorded)' in the host configuration"
         case .copied, .logMissing, .corrupt, .notAStore:
             "keep the data directory, and see DATA DIRECTORY in holdfastd(8)"
+        case .unknownFormat(_, found: 3):
+            "it is from before 1.0.0-rc2. Run the version of holdfastd that wrote it, or set the data aside "
+                + "with --reset-data and create a new cluster"
         case .unknownFormat: "run the version of holdfastd that wrote it"
         case .diskFull: Self.freeSpaceHint
         case .inputOutput: "check the disk and the kernel log, then start the agent"

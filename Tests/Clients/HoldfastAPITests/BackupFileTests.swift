@@ -125,7 +125,7 @@ struct BackupFileTests {
         writer.write(CRC32C.of(writer.bytes))
         let failure = self.readError(writer.bytes + Array("what nobody knows yet".utf8))
         #expect(failure?.cause == .unsupportedFormat(format: 7))
-        #expect(failure?.reason == "the backup has format 7, but this release supports format 2")
+        #expect(failure?.reason == "the backup has format 7, but this release supports format 3")
     }
 
     @Test("Random bytes after a valid prefix cause neither a crash nor memory exhaustion")

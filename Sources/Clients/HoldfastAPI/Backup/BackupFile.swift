@@ -11,7 +11,7 @@ package import HoldfastCore
 /// checksums, which detects missing, duplicated and reordered blocks.
 package enum BackupFile {
     static let magic = Array("HOLDFAST BACKUP\n".utf8)
-    static let formatVersion: UInt32 = 2
+    static let formatVersion: UInt32 = 3
     /// The size of the preamble before the first block, in bytes.
     static let preambleBytes = 24
     /// The maximum size of a block's content, in bytes.

@@ -40,6 +40,8 @@ package struct BackupReadError: Error, Hashable, Sendable {
     package var hint: String {
         switch self.cause {
         case .notABackup: "use a file written by 'holdfast backup'"
+        case .unsupportedFormat(let format) where format < BackupFile.formatVersion:
+            "it is from before 1.0.0-rc2, and only the version that wrote it can restore it"
         case .unsupportedFormat, .invalidRecord:
             "install the release that wrote the backup, or a newer one, then try again"
         case .corrupt, .truncated, .trailingData:

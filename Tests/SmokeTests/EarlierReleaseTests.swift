@@ -1,0 +1,74 @@
+import Foundation
+import Testing
+
+@testable import ClusterHarness
+
+/// Starts from the files that `Tests/Scripts/record-release` has saved.
+@Suite("Earlier releases", .timeLimit(.minutes(5)))
+struct EarlierReleaseTests {
+    private static let directory = TestPrograms.repository + "/Tests/Golden/releases"
+    private static let unsupported = "1.0.0-rc1"
+    private static let options = Cluster.Options(size: 2, leaseSeconds: 10)
+    private static let agent = "holdfastd --config h1/holdfast.yaml"
+
+    private static func unpack(_ release: String, in cluster: Cluster) throws {
+        try cluster.expectCommand(
+            """
+            set -e; cp \(Self.directory)/\(release)/backup .; mkdir h1/data
+            tar -xmf \(Self.directory)/\(release)/data.tar.gz -C h1/data --no-same-owner
+            chown -R --reference h1 h1/data
+            """)
+    }
+
+    @Test("The data directory and the backup of each release since rc2 keep all of their state")
+    func supportedReleases() throws {
+        let releases = try FileManager.default.contentsOfDirectory(atPath: Self.directory)
+        try #require(releases.contains("1.0.0-rc2"))
+        for release in releases where release != Self.unsupported {
+            try Cluster.run(Self.options) { cluster in
+                try Self.unpack(release, in: cluster)
+                try cluster.expectCommand(Self.agent + " --adopt-data")
+                for host in cluster.hosts {
+                    try host.start()
+                    try host.waitUntilResponding()
+                }
+                try cluster.expectCommand("holdfast init test --from backup", at: cluster.hosts[1])
+                for host in cluster.hosts {
+                    try cluster.retryUntilSuccess(
+                        "holdfast whereis web@1 && holdfast whereis web@2", at: host)
+                    try cluster.expectCommand(
+                        """
+                        set -ex; test $(holdfast kv get region) = eu
+                        holdfast ps | grep 'migrate *finished'
+                        holdfast history report | grep h1
+                        holdfast queue list mail | grep welcome
+                        holdfast seq list | grep invoices
+                        holdfast lock deploy -- true
+                        holdfast undo web@ --min-healthy-time 0s
+                        holdfast get web@2 | grep 1001
+                        """, at: host)
+                }
+                try cluster.expectCommand("test $(holdfast seq next objects) -gt 1")
+            }
+        }
+    }
+
+    @Test("The data of rc1 is refused with advice, and stays as it is")
+    func unsupportedRelease() throws {
+        try Cluster.run(Self.options) { cluster in
+            try Self.unpack(Self.unsupported, in: cluster)
+            try cluster.expectCommand("cksum h1/data/store.db* > sums")
+            for command in [
+                Self.agent + " --adopt-data", "holdfast init test --from backup --dry-run",
+            ] {
+                try cluster.expectCommand(command, status: 65, prints: "from before 1.0.0-rc2")
+            }
+            let host = cluster.hosts[0]
+            try host.startAgent()
+            #expect(host.agent?.waitForExit(60) == .exited(65))
+            #expect(TestFile.read(host.agentLog).contains("from before 1.0.0-rc2"))
+            try cluster.expectCommand(
+                "cksum h1/data/store.db* | diff - sums && \(Self.agent) --reset-data")
+        }
+    }
+}
