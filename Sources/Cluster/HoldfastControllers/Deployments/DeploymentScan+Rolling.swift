@@ -20,6 +20,13 @@ extension DeploymentScan {
         }
     }
 
+    struct Pool {
+        /// Whether an instance that stays has a host, and so can show that the release works.
+        var hasHost = false
+        /// Whether the deployment has yet to stop a run that has outlasted a healthy time.
+        var hasLongRunToStop = false
+    }
+
     private static let maxDependencyDepth = 64
 
     mutating func roll(_ jobs: [Job], _ row: Deployment) {
@@ -100,7 +107,7 @@ extension DeploymentScan {
                         self.hasTimedWait = true
                     }
                 } else {
-                    self.promote(job)
+                    self.promote(job, row)
                 }
                 continue
             }
@@ -113,7 +120,7 @@ extension DeploymentScan {
                 else { continue }
             }
             guard job.mark.isInstance, job.record.isServing, job.record.isInterruptedByMark else {
-                self.promote(job)
+                self.promote(job, row)
                 if let pool = job.key.template { busyPools.insert(pool) }
                 continue
             }
@@ -125,7 +132,7 @@ extension DeploymentScan {
             ($0.key.text.utf8.count, $0.key) < ($1.key.text.utf8.count, $1.key)
         }) {
             guard let pool = job.key.template, busyPools.insert(pool).inserted else { continue }
-            self.promote(job)
+            self.promote(job, row)
         }
         for (key, dependents) in awaited.sorted(by: { $0.key < $1.key }) {
             self.awaitSuccess(of: key, for: dependents, row)
@@ -133,7 +140,7 @@ extension DeploymentScan {
         }
     }
 
-    private mutating func promote(_ job: Job) {
+    private mutating func promote(_ job: Job, _ row: Deployment) {
         guard let floor = self.saveRevision(of: job) else { return }
         var promotion = DeploymentStep.Promotion()
         promotion.revisionFloor = floor
@@ -146,19 +153,33 @@ extension DeploymentScan {
         let isHeld = job.record.holder.map { !self.cache.isClosed($0.session) } == true
         promotion.isStranded =
             job.mark.isInstance && !promotion.hasHost && !isHeld && job.record.token > 0
-            && old?.placement == spec.placement && self.hasSiblingWithHost(job)
+            && old?.placement == spec.placement && self.pool(of: job, row).hasHost
         self.send(.promote(promotion), to: job, needsClusterTime: spec.schedule != nil)
     }
 
-    /// Returns whether another instance stays in the job's pool, and can show that the release works.
-    private func hasSiblingWithHost(_ job: Job) -> Bool {
-        (job.key.template.flatMap { self.cache.index.pools[$0]?.all } ?? []).contains { key in
+    /// Describes the job's pool.
+    mutating func pool(of job: Job, _ row: Deployment) -> Pool {
+        guard let name = job.key.template else { return Pool() }
+        if let known = self.pools[name] { return known }
+        var pool = Pool()
+        for key in self.cache.index.pools[name]?.all ?? [] {
             guard let record = self.cache.keys[key]?.record, record.job?.isStoppedByUser != true,
-                record.mark?.isPending != true || record.mark?.attempt.change != .delete,
                 let spec = record.mark?.target?.spec ?? record.job?.spec
-            else { return false }
-            return self.cache.hasHost(for: spec.placement, among: self.candidates)
+            else { continue }
+            let isPending = record.fence == self.number && record.mark?.isPending == true
+            if !isPending || record.mark?.attempt.change != .delete {
+                pool.hasHost =
+                    pool.hasHost || self.cache.hasHost(for: spec.placement, among: self.candidates)
+            }
+            if isPending, record.isInterruptedByMark,
+                let uptime = self.cache.readyTime(of: key, record, at: self.now),
+                uptime >= row.options.minimumHealthyTime || record.mark?.provenToken == record.token
+            {
+                pool.hasLongRunToStop = true
+            }
         }
+        self.pools[name] = pool
+        return pool
     }
 
     /// Returns whether the job must wait for a job of this deployment, and the one-time jobs that it waits for.

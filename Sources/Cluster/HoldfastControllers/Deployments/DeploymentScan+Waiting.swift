@@ -89,11 +89,13 @@ extension DeploymentScan {
             : record.idleReason == .finished || last?.status == .succeeded && record.holder == nil
         let minimum = row.options.minimumHealthyTime
         // The rest of the pool would follow, and nothing of it would run.
-        if isDone, job.mark.isInstance, !record.isScheduled, record.shouldRun, let last,
-            last.duration < minimum
+        if isDone, spec.isService, !job.mark.isRestoration, let last, last.duration < minimum,
+            self.pool(of: job, row).hasLongRunToStop
         {
             let time = DurationFormat.format(minimum)
-            return self.judge(job, .failed, "exited before its minimum healthy time of \(time)")
+            return self.judge(
+                job, .failed,
+                "exited within the --min-healthy-time of \(time), unlike the other instances")
         }
         guard !isDone else { return self.judge(job, .succeeded) }
         if record.holder != nil, record.awaitsSuccess, self.isDependency(job.key) {

@@ -48,6 +48,7 @@ struct DeploymentScan {
     /// Whether the deployment waits for something that ends by itself.
     var hasTimedWait = false
     var obstacles: [Key: Obstacles] = [:]
+    var pools: [Key: Pool] = [:]
     /// The dependencies of all jobs, which only some one-time jobs need.
     var dependencies: Set<Key>?
     var migrationsByDependency: [Key: Key]?

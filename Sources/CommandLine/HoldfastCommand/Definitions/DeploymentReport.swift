@@ -171,7 +171,8 @@ struct DeploymentReport {
         let key = row.key
         if let hint = row.failedRun?.hint(for: key) { return hint }
         switch row.status?.phase {
-        case .running? where row.failedRun == nil: return "run this command again to keep waiting"
+        case .running? where row.failedRun == nil && row.status?.last?.hasSucceeded != true:
+            return "run this command again to keep waiting"
         case .stopped?: return "run 'holdfast start \(shell: key)', then run this command again"
         case .finished? where blocksOthers:
             return

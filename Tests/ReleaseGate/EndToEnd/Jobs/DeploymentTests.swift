@@ -233,7 +233,7 @@ extension EndToEndTests {
                 try Self.write("  w@: {shell: exit 0, instances: 2, \(placement)}", cluster)
                 try cluster.expectCommand(
                     "holdfast apply jobs.yaml --auto-revert --min-healthy-time 3s", status: 1,
-                    prints: "exited before its minimum healthy time")
+                    prints: "unlike the other instances")
                 cluster.hosts[0].kill()
                 let other = cluster.hosts[1]
                 try cluster.retryUntilSuccess("holdfast ps | grep 'no available host'", at: other)
