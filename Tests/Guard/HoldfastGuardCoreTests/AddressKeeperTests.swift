@@ -74,6 +74,9 @@ final class AddressKeeperTests {
     func rewritten() throws {
         #expect(try self.run(rounds: 5) == .held)
         self.network.taken = exchange(&self.network.floating, with: [])
+        // The first renewal is late, and has no effect.
+        _ = try self.run(rounds: 1, addDuration: .seconds(9))
+        self.network.floating = []
         #expect(try self.run(rounds: 1) == .held)
         #expect(self.network.floating == self.network.taken)
     }

@@ -66,6 +66,8 @@ package struct AddressKeeper: Sendable {
     private var holdings: [Address: Holding] = [:]
     /// The start of the probe of each address that is about to be added.
     private var probes: [Address: ClockReading] = [:]
+    /// The addresses that still lacked their mark at the start of the last round.
+    private var rewritten: Set<Address> = []
     /// When this keeper first saw that each run had ended.
     private var releases: [AddressOrder.Entry: ClockReading] = [:]
     private var now = ClockReading(boot: 0, monotonic: 0, raw: 0)
@@ -81,6 +83,7 @@ package struct AddressKeeper: Sendable {
     ) -> AddressReport {
         var before = exchange(&self, with: Self())
         let network = network.map { before.reclaimRewritten(in: $0, at: now) }
+        self.rewritten = before.rewritten
         self.now = now
         var states = order.entries.map { entry -> AddressReport.State in
             guard entry.isWanted, let network, let lease = order.lease,
@@ -105,10 +108,12 @@ package struct AddressKeeper: Sendable {
     /// Counts the addresses as floating again from which another program has just erased the mark and the lifetime.
     private mutating func reclaimRewritten(in network: Network, at now: ClockReading) -> Network {
         var network = network
-        for address in network.taken {
-            guard let holding = self.holdings[address], !now.hasReached(holding.expiry) else {
-                continue
-            }
+        self.rewritten = Set(
+            network.taken.filter {
+                self.rewritten.contains($0)
+                    || self.holdings[$0].map { !now.hasReached($0.expiry) } == true
+            })
+        for address in network.taken where self.rewritten.contains(address) {
             // Only a renewal restores both.
             self.holdings[address]?.expiry = now
             network.floating.append(address)
