@@ -61,7 +61,9 @@ extension MembershipService {
                 self.record(key, completion)
             } catch {
                 let failure = APIFailure(
-                    status: 500, summary: "cannot store a new key", why: "\(error)",
+                    status: 500, summary: "cannot store a new key",
+                    why: (error as? any UserFacingError).map { "\($0.summary): \($0.why)" }
+                        ?? "\(error)",
                     next:
                         "check that the disk is mounted and has free space, and run 'holdfast rekey' again",
                     exit: .inputOutput)

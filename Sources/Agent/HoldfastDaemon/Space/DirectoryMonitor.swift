@@ -70,7 +70,7 @@ final class DirectoryMonitor {
             let text =
                 Errno(rawValue: error) == .staleNFSFileHandle
                 ? "the store in \(probe.directory) was deleted, replaced or unmounted, so this host loses its writes when "
-                    + "its agent restarts; run 'holdfast backup FILE' now"
+                    + "its agent restarts; mount it again, or run 'holdfast backup FILE' now"
                 : "cannot use \(probe.directory): \(Errno(rawValue: error).fragment); check the disk and the kernel log"
             self.node.setWarnings(error == 0 ? [] : [text], about: probe.directory)
         }

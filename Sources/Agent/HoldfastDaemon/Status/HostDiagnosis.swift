@@ -292,6 +292,7 @@ package struct HostDiagnosis {
         // The other hosts may have no copy of the data.
         let steps =
             self.status.quorum.isAvailable
+                && self.status.configuration?.voters.map(\.host) == [self.host]
             ? [
                 "run 'holdfast remove HOST' here for each of them", "then run 'holdfast rekey'",
                 "then run holdfastd with --reset-data on those hosts, and join them again",
