@@ -29,7 +29,10 @@ struct PoolCheckerState: Sendable {
             self.stops[key] = nil
         }
         if record.job == nil { self.stops[key] = nil }
-        let isReplaced = record.job != nil && record.job?.generation != old?.job?.generation
+        // A client's delayed declaration is not a deployment, and takes no turn.
+        let isReplaced =
+            old?.mark ?? record.mark != nil && record.job != nil
+            && record.job?.generation != old?.job?.generation
         guard wasServing, isReplaced || record.isLeaving && record.move?.wasReady == true else {
             return nil
         }
