@@ -19,6 +19,9 @@ struct EntryCheckerState: Sendable {
     var slowestClockRate = 0.99
     /// The values of puts that failed with "no quorum" and must never be chosen.
     var failedPuts: Set<[UInt8]> = []
+    /// The highest epoch of each host whose close was chosen before a recovery. A survivor may have
+    /// learned of such a close although its rows lack it.
+    var closedBeforeRecovery: [HostName: Epoch] = [:]
 }
 
 extension InvariantChecker {
@@ -80,9 +83,9 @@ extension InvariantChecker {
                 } ?? false
         case .host:
             isJustified = before.bindings.sessions.contains { session in
-                self.names.firstIndex(of: session.host).map {
-                    self.closedThrough[$0] >= session.epoch
-                } ?? false
+                let closed = self.names.firstIndex(of: session.host).map { self.closedThrough[$0] }
+                let earlier = self.entries.closedBeforeRecovery[session.host]
+                return max(closed ?? 0, earlier ?? 0) >= session.epoch
             }
         case .key: isJustified = before.bindings.key.map { self.hasEnded($0) } ?? false
         case .until: isJustified = self.hasTTLElapsed(register, before)

@@ -102,6 +102,8 @@ struct InvariantChecker: Sendable {
     ///
     /// A host that those rows do not mention counts its sessions from 1 again (R6).
     mutating func resetRegisters() {
+        self.entries.closedBeforeRecovery.merge(
+            zip(self.names, self.closedThrough), uniquingKeysWith: max)
         self.closedThrough = self.closedThrough.map { _ in 0 }
         self.registers = [:]
         self.deployments.reset()
