@@ -57,10 +57,10 @@ extension DoctorMeasurements {
     ///
     /// A change of the voters delays a renewal by three round trips and three synced writes. Those
     /// and one heartbeat interval must fit before the soft deadline, which takes 7 of each. The
-    /// factor 10 leaves a margin. Below 2 s, an agent has too little time to restart.
+    /// factor 10 leaves a margin. Below 1 s, an agent has too little time to restart.
     private var leaseFindings: [DoctorFinding] {
         guard let term = self.leaseTermSeconds, let disk else { return [] }
-        let shortest = max(2, (10 * (self.roundTripSeconds + disk.worst.inSeconds)).rounded(.up))
+        let shortest = max(1, (10 * (self.roundTripSeconds + disk.worst.inSeconds)).rounded(.up))
         let advised = DurationFormat.format(.seconds(shortest))
         let found =
             "the term is \(DurationFormat.format(.seconds(term))); the shortest safe term is \(advised), "
