@@ -86,10 +86,10 @@ extension Proposals {
         case .refused(let refusal, let accepted):
             // P9: the primary did not know that this host had already proposed the change. A voter
             // may have accepted that proposal.
-            if case .lock(_, _, .acquire) = forward.change.origin,
-                forward.change.firstProposed != nil,
-                refusal != .already
-            {
+            let origin = forward.change.origin
+            let isReported =
+                if case .lock(_, _, .acquire) = origin { true } else { origin.isUserRequest }
+            if isReported, forward.change.firstProposed != nil, refusal != .already {
                 return self.reclaim(attempt, view, &outbox)
             }
             (result, newest) = (.refused(.key(refusal), accepted), accepted)

@@ -206,6 +206,34 @@ struct ProposalTests {
         #expect(!isForwarded)
     }
 
+    @Test("P9: A primary's refusal is not reported while an earlier proposal can still be chosen")
+    func refusalOfProposedStep() throws {
+        var cluster = try TestCluster.serving()
+        let key = self.primaryKey(self.b)
+        _ = cluster.submit(.change(key, .declare(self.spec)), at: self.a)
+        cluster.run(for: .milliseconds(100))
+        let recorder = MessageRecorder()
+        cluster.shouldDeliver = recorder.isolating(self.a)
+        let step = DeploymentStep(1, .stage(.delete, .init()))
+        let request = cluster.submit(.change(key, .deploy(step)), at: self.a)
+        cluster.run(for: .milliseconds(20))
+        let winner = Ballot(counter: cluster.baseCounter + 9, incarnation: 1)
+        for case .accept(let attempt, .key(key), _, _) in recorder.messages.map(\.message) {
+            for voter in [self.b, self.c] {
+                cluster.inject(.nack(attempt: attempt, promised: winner), from: voter, to: self.a)
+            }
+        }
+        cluster.run(for: .milliseconds(100))
+        try #require(self.forwardedCounterLimit(recorder, key) != nil)
+        for case .forward(let attempt, key, _, _) in recorder.messages.map(\.message) {
+            cluster.inject(
+                .forwardResponse(attempt: attempt, .refused(.locked, nil)), from: self.b, to: self.a
+            )
+        }
+        cluster.run(for: .milliseconds(10))
+        #expect(cluster.responses[request] == nil)
+    }
+
     // Regression test for seed 19544. A rejected change had been proposed on top of another record,
     // and that proposal was chosen later.
     @Test("P9: A change that was already proposed is rejected only after a write-back")
