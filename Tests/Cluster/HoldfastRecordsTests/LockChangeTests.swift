@@ -255,12 +255,4 @@ struct LockChangeTests {
             #expect(record.token == 7)
         }
     }
-
-    @Test("P9: A rejection due to a lock does not show that an earlier attempt succeeded")
-    func rejectionsAndEarlierAttempts() {
-        for refusal in KeyRecordChange.Refusal.allCases {
-            let expected = [.already, .held, .notWanted, .running].contains(refusal)
-            #expect(refusal.isAlreadySatisfied == expected)
-        }
-    }
 }

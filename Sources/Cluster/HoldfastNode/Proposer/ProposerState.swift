@@ -127,9 +127,6 @@ package struct PendingChange: Equatable, Sendable {
     /// The first ballot under which the change may have been proposed (P9 °).
     var firstProposed: Ballot?
     /// The record's last request at the time that the change was first proposed.
-    ///
-    /// Request nonces never repeat. A record with the same last request has therefore seen neither
-    /// this change nor any later one (P9 °).
     var marker: LastRequestMarker?
     /// The counter that a ballot must exceed to carry the change.
     ///
@@ -178,6 +175,14 @@ package struct PendingChange: Equatable, Sendable {
         }
         // Any of the proposals may be chosen, so the lowest version applies.
         self.marker?.version = min(known.version, found?.version ?? 0)
+        if found?.lastRequest != known.lastRequest { self.marker?.precedesAllProposals = false }
+    }
+
+    /// Returns whether a record with this last request has seen neither the change nor a later one (P9 °).
+    ///
+    /// A request is applied at most once, so it cannot both precede the change and follow it.
+    func isAbsent(after lastRequest: Nonce?) -> Bool {
+        self.marker.map { $0.precedesAllProposals && $0.lastRequest == lastRequest } ?? false
     }
 
     /// Returns the lowest entry version to which the change may have been applied in the history of
@@ -205,6 +210,8 @@ struct LastRequestMarker: Equatable, Sendable {
     let lastRequest: Nonce?
     /// For an entry, the lowest version to which the change was applied in a proposal.
     var version: UInt64 = 0
+    /// Whether every proposal of the change is known to follow `lastRequest`.
+    var precedesAllProposals = true
 }
 
 /// A ballot that a majority has already promised, so that the next change can skip the prepare

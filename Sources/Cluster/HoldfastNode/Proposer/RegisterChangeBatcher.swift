@@ -249,7 +249,7 @@ package struct RegisterChangeBatcher {
         // P9 °: another change was applied after the first proposal, and this retry must not undo
         // it.
         if let first = pending.firstProposed, let found = self.found, found.ballot >= first,
-            pending.marker?.lastRequest != record?.lastRequest
+            !pending.isAbsent(after: record?.lastRequest)
         {
             self.indeterminate.append(pending.id)
             return .deferred
@@ -279,8 +279,7 @@ package struct RegisterChangeBatcher {
         if let first = pending.firstProposed {
             // P9 °: a record that is at least as new as the first proposal may have included the
             // change and then been overwritten.
-            let isUntouched =
-                pending.marker.map { $0.lastRequest == record?.lastRequest } ?? false
+            let isUntouched = pending.isAbsent(after: record?.lastRequest)
             // mutant p9RetryMayBeUnknown: false
             if !change.isSafeToRepeat, !isUntouched, let found = self.found, found.ballot >= first {
                 switch pending.resolve(
@@ -355,14 +354,14 @@ package struct RegisterChangeBatcher {
     private static func refusalIfAlreadySatisfied(
         _ change: KeyRecordChange, _ record: KeyRecord?, _ isClosed: (SessionID) -> Bool
     ) -> KeyRecordChange.Refusal? {
-        // This change itself may be the reason that the job is running or no longer held. A
-        // rejection would make the user repeat the request, and it would take effect twice.
-        if case .schedule(.runNow) = change { return nil }
-        if case .schedule(.acknowledge) = change { return nil }
-        guard case .keep(let refusal) = change.apply(to: record, counter: 0, isClosed: isClosed),
-            refusal.isAlreadySatisfied
-        else { return nil }
-        return refusal
+        switch (change, change.apply(to: record, counter: 0, isClosed: isClosed)) {
+        // This change itself may be the reason that no tick is held. A rejection would make the
+        // user repeat the request, and it would take effect twice.
+        case (.schedule(.acknowledge), _): nil
+        case (_, .keep(.already)): .already
+        case (.run, .keep(.running)): .running
+        default: nil
+        }
     }
 
     private mutating func apply(

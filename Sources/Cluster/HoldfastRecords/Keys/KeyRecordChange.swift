@@ -114,18 +114,6 @@ package enum KeyRecordChange: Hashable, Sendable {
         case deploying = 31
         /// The job is a running migration (C35).
         case migrating = 32
-
-        /// Whether this refusal shows that the record is in the state that the change would
-        /// produce.
-        package var isAlreadySatisfied: Bool {
-            switch self {
-            case .already, .held, .notWanted, .running: true
-            // A missing key may have been removed either by this change or before it.
-            case .unknownKey, .notScheduled, .declared, .locked, .otherPermits, .queueFull,
-                .tooLarge, .conflict, .deploying, .migrating:
-                false
-            }
-        }
     }
 
     /// Applies the change to the record that a ballot found.

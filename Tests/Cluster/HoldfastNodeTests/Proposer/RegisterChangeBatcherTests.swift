@@ -165,6 +165,22 @@ struct RegisterChangeBatcherTests {
         #expect(second.indeterminate == [1])
     }
 
+    @Test("P9 °: A retry is unknown, and not refused, if a later request has made it impossible")
+    func overtakenRetryIsUnknown() {
+        var stopped = self.declared
+        stopped.job?.isWanted = false
+        let changes: [KeyRecordChange] = [
+            .requestMove(to: name("b"), request: Self.nonce(2), needsTurn: false),
+            .pauseQueue(nil, request: Self.nonce(2)),
+        ]
+        for change in changes {
+            var batcher = self.makeBatcher(stopped)
+            let retry = Self.pending(change, firstProposed: 40)
+            #expect(batcher.add(retry, isClosed: { _ in false }) == .deferred)
+            #expect(batcher.indeterminate == [1])
+        }
+    }
+
     @Test("P9 °: A claim can be retried, because its token increases")
     func claimCanBeRetried() {
         var batcher = self.makeBatcher(self.declared)
@@ -243,5 +259,35 @@ struct RegisterChangeBatcherTests {
             id: 2, change: .identity, origin: .background, deadlineNanoseconds: 0)
         #expect(batcher.add(identity, isClosed: { _ in false }) == .alreadyApplied)
         #expect(batcher.encoded == bytes)
+    }
+
+    @Test(
+        "P9: A request that preceded only some proposals of a change does not prove its absence",
+        arguments: [true, false])
+    func reorderedPredecessor(isReordered: Bool) {
+        var job = self.declared
+        job.lastRequest = Self.nonce(1)
+        let (directory, now) = (AcceptorID(high: 0, low: 1), WallTime(milliseconds: 0))
+        let host = HostRecord(
+            acceptor: directory, status: .member, address: "", since: now,
+            lastRequest: Self.nonce(1))
+        let drain = HostRecordChange.drain(
+            directory, HostRecord.Drain(until: nil), request: Self.nonce(5), at: now)
+        let cases: [(RegisterID, [UInt8], RegisterChange)] = [
+            (self.register, job.bytes, .key(Self.restart)),
+            (.host(name("a")), host.bytes, .host(drain)),
+        ]
+        for (register, value, change) in cases {
+            var pending = PendingChange(change)
+            pending.recordProposal(at: Self.ballot(20), marker: .init(lastRequest: Self.nonce(1)))
+            pending.recordProposal(
+                at: Self.ballot(30), marker: .init(lastRequest: Self.nonce(isReordered ? 2 : 1)))
+            var batcher = RegisterChangeBatcher(
+                register: register, found: Accepted(ballot: Self.ballot(40), value: value),
+                isChosen: true, ballot: Self.ballot(50))
+            #expect(
+                batcher.add(pending, isClosed: { _ in false })
+                    == (isReordered ? .deferred : .applied))
+        }
     }
 }
