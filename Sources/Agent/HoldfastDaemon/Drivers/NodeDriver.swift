@@ -400,7 +400,10 @@ package final class NodeDriver {
         case .evicted(let registers): self.notify(.collected(registers))
         case .missedChanges: self.notify(.missedChanges)
         case .calendarChanged(let key, let calendar): self.notify(.scheduled(key, calendar))
-        case .logEvent(let event): self.notify(.event(event, at: now.wall))
+        case .logEvent(let event):
+            // Requests are validated against the cached configuration, without a refresh.
+            if event.kind == .votersChanged { self.notify(.health(self.health(.basic, now))) }
+            self.notify(.event(event, at: now.wall))
         case .loadTimeZone(let name): self.notify(.readZone(name))
         case .relayed(let bytes, let host):
             if OpaquePeerMessage.isSequence(bytes),
