@@ -14,6 +14,7 @@ struct DeploymentReport {
     /// How to take the deployment back, or `nil` if it changes nothing or is a rollback.
     let remedy: String?
     private let advisesUndo: Bool
+    private let reverts: Bool
     private var table = Table(["JOB", "OUTCOME", "NOTE"])
 
     /// Creates the report for the planned effects in `rows`.
@@ -24,6 +25,7 @@ struct DeploymentReport {
         self.deletions = Set(
             jobs.map { rows.dropFirst($0.count).map { ByteEqualString($0.key) } } ?? [])
         self.remedy = jobs == nil ? nil : Self.remedy(for: rows)
+        self.reverts = reverts
         self.advisesUndo = !reverts && rows.contains { $0.outcome == .changed }
         // Size the columns for all jobs, including the rows that are added later.
         self.table.reserveWidths(
@@ -157,13 +159,19 @@ struct DeploymentReport {
                 next: "see 'holdfast ps', remove the cause, and run this command again",
                 exitStatus: .negative)
         }
+        var hint = self.hint(first, blocksOthers: count > 0)
+        if self.reverts, first.outcome == .unchanged {
+            let name = (try? Key(first.key))?.template?.text ?? first.key
+            hint +=
+                "; this deployment did not change the job, so only 'holdfast undo \(shell: name)' rolls it back"
+        }
         throw CommandFailure(
             summary: Formatting.count(failed.count, "job")
                 + (failed.count == 1 ? " was applied but is" : " were applied but are")
                 + " not running"
                 + (count == 0 ? "" : ", and \(unapplied)"),
             why: (failed.count == 1 ? "" : "for example, ") + why,
-            next: self.hint(first, blocksOthers: count > 0),
+            next: hint,
             exitStatus: .negative)
     }
 

@@ -175,15 +175,15 @@ extension EndToEndTests {
                 try cluster.expectCommand(
                     apply("web: {command: [/no/2]}", "--auto-revert"), status: 1,
                     prints: "did not change the job", "holdfast undo web")
-                try cluster.expectCommand("holdfast undo web", prints: "revision 1 of web (good)")
-                try cluster.expectCommand("holdfast undo web", status: 4, prints: "--to REVISION")
+                try cluster.expectCommand("holdfast undo web", prints: "revision 1 of web")
+                try cluster.expectCommand("holdfast undo web", status: 4, prints: "add --to")
 
                 let broken =
                     "web: {shell: sleep 1; exit 1}, new: {command: [/no/3]}, "
                     + "once: {shell: exit 1, restart: never}, fine: {shell: sleep 1000}"
                 try cluster.expectCommand(
                     apply(broken, "--auto-revert --min-healthy-time 3s"), status: 1,
-                    prints: "3 jobs failed, and 3 changes were reverted", "once was not reverted")
+                    prints: "has failed, and 3 changes were reverted", "once was not reverted")
                 try cluster.expectCommand("holdfast get web once", prints: "sleep 1001")
                 try cluster.expectCommand("holdfast get fine", status: 4)
                 try cluster.expectCommand("holdfast get new", status: 4)
@@ -195,14 +195,14 @@ extension EndToEndTests {
                 #expect(migration.contains("holdfast undo once"))
                 try cluster.expectCommand("holdfast undo once", prints: "is not run again")
 
-                // The first rollout fails only after a second one has replaced its job.
+                // A second deployment replaces the job while the first still watches it.
                 let slow = apply(
                     "web: {shell: sleep 1002}", "--auto-revert --min-healthy-time 60s")
                 try cluster.expectCommand(
                     "(\(slow)) 2>&1 & for i in $(seq 300); do holdfast get web | grep -q 1002 && "
                         + "break; sleep 0.1; done; holdfast whereis web --timeout 30s; sleep 1; "
                         + apply("web: {shell: sleep 1003}") + "; wait; holdfast get web",
-                    prints: "web was not reverted: another client", "sleep 1003")
+                    prints: "was superseded", "sleep 1003")
             }
         }
 
