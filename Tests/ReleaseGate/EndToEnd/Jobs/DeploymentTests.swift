@@ -133,20 +133,22 @@ extension EndToEndTests {
                 func release(_ name: String, isGood: Bool) throws {
                     let shell = "sleep 0.3; " + (isGood ? "exec \(peer) serve" : "exit 1")
                     try Self.write(
-                        "  w@: {shell: '\(shell) # \(name)', instances: 3, port: \(ports)%i}",
+                        "  w@: {shell: '\(shell) # \(name)', instances: 3, port: \(ports)%i, "
+                            + "hosts: {spread: host}}",
                         cluster)
                 }
                 let apply = "holdfast apply jobs.yaml --auto-revert --min-healthy-time 1s"
                 try release("first", isGood: true)
                 try cluster.expectCommand(apply)
-                // Like a load balancer, the client tries each instance on each host.
+                // Like a load balancer, the client tries each instance on each host. It starts no program,
+                // because that can take longer than its timeout.
                 let client = try cluster.startShell(
                     """
                     for round in $(seq 5000); do
                         test -e enough -a $round -gt 51 && break
-                        for target in {1,2,3}' \(ports)'{1,2,3} none; do
-                            test "$target" = none && { echo "failed at $(date +%T)"; break; }
-                            echo hi | timeout 0.5 \(peer) ask $target 2> /dev/null | grep -q bye && { echo ok; break; }
+                        for target in 127.0.0.{1,2,3}/\(ports){1,2,3} none; do
+                            test "$target" = none && { echo "failed with $(tail -n 1 jobs.yaml)"; break; }
+                            read -r -t 0.5 token 2> /dev/null < /dev/tcp/$target && { echo ok; break; }
                         done
                         sleep 0.1
                     done
