@@ -149,7 +149,7 @@ extension EndToEndTests {
         }
 
         @Test(
-            "After a failed write the agent waits for space, and jobs run until the deadline (D2)",
+            "After a failed write the agent waits for space, and a job that cannot move runs on (D2)",
             .enabled(if: Privileges.canChangeUser), .timeLimit(.minutes(3)))
         func fullDisk() throws {
             try Cluster.run(Cluster.Options(leaseSeconds: 4)) { cluster in
@@ -187,11 +187,11 @@ extension EndToEndTests {
                 #expect(
                     agentLog.contains(data) && agentLog.contains("free some space"),
                     "\(agentLog.suffix(600))")
-                // The heartbeats stop when a write has taken 10 s (S11).
-                MonotonicClock.sleep(10 + cluster.leaseSeconds)
+                // The heartbeats would stop after 10 s if another host could run the job (S11, D6).
+                MonotonicClock.sleep(12 + cluster.leaseSeconds)
                 log.readNewLines()
                 let last = log.newest?.lastSeconds ?? 0
-                #expect(last > ended && last < ended + 10 + cluster.leaseSeconds)
+                #expect(last > ended + 10 + cluster.leaseSeconds)
                 try #require(log.violations == [])
 
                 // An agent that starts on the full disk waits too.
