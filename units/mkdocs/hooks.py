@@ -51,11 +51,13 @@ def on_config(config):
     manual = Path(config.docs_dir)
     config.nav, listed = [{"Overview": "README.md"}, "comparison.md"], set()
     sections = re.split(r"(?m)^## (.*)\n", (manual / "README.md").read_text())
+    groups = re.findall(r"\]\((\w+\.md)", (manual / "internals/rules/README.md").read_text())
+    rules = {"Rules": [f"internals/rules/{page}" for page in dict.fromkeys(["README.md", *groups])]}
 
     def pages(text):
         found = [page for page in dict.fromkeys(re.findall(r"\]\(([^)#]+\.md)", text)) if page not in listed]
         listed.update(found)
-        return found
+        return [rules if page == "internals/rules/README.md" else page for page in found]
 
     for title, text in zip(sections[1::2], sections[2::2]):
         first, *groups = re.split(r"(?m)^(\w[^\n:]*):\n", text)
