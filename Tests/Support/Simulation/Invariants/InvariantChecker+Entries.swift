@@ -19,8 +19,9 @@ struct EntryCheckerState: Sendable {
     var slowestClockRate = 0.99
     /// The values of puts that failed with "no quorum" and must never be chosen.
     var failedPuts: Set<[UInt8]> = []
-    /// The highest epoch of each host whose close was chosen before a recovery. A survivor may have
-    /// learned of such a close although its rows lack it.
+    /// The highest epoch of each host whose close was chosen before a recovery.
+    ///
+    /// A survivor may have learned of such a close although its rows lack it.
     var closedBeforeRecovery: [HostName: Epoch] = [:]
 }
 
