@@ -110,6 +110,8 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case p9ReleaseByNonce
     /// A change that may have been applied and overwritten is applied again on retry.
     case p9RetryMayBeUnknown
+    /// A retry trusts the request that preceded only its first proposal, so it can be applied twice.
+    case p9MarkerPrecedesAllProposals
     /// A proposed change is rejected without a write-back, so it can still take effect later.
     case p9RefusalIsFinal
 

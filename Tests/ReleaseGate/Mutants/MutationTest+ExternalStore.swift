@@ -6,6 +6,7 @@ import HoldfastSimulation
 /// Mutation tests that run simulations on an external store.
 extension MutationTest {
     static let externalStoreTests: [MutationTest] = [
+        Self.onStore(.crowd, .p9MarkerPrecedesAllProposals, violates: [.linearizable]),
         Self.onStore(
             .partitions, .v2ReplyWaitsForCommit,
             violates: [.durableBeforeReply, .linearizable, .leaseIsCovered]),

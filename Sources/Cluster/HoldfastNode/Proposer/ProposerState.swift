@@ -175,6 +175,7 @@ package struct PendingChange: Equatable, Sendable {
         }
         // Any of the proposals may be chosen, so the lowest version applies.
         self.marker?.version = min(known.version, found?.version ?? 0)
+        // mutant p9MarkerPrecedesAllProposals: false
         if found?.lastRequest != known.lastRequest { self.marker?.precedesAllProposals = false }
     }
 
