@@ -149,9 +149,10 @@ extension EndToEndTests {
         }
 
         @Test(
-            "After a failed write the agent waits for space, and a job that cannot move runs on (D2)",
-            .enabled(if: Privileges.canChangeUser), .timeLimit(.minutes(3)))
-        func fullDisk() throws {
+            "After a failed write the agent waits for space, and a job moves or keeps running (D2)",
+            .enabled(if: Privileges.canChangeUser), .timeLimit(.minutes(3)),
+            arguments: [false, true])
+        func fullDisk(canMove: Bool) throws {
             try Cluster.run(Cluster.Options(leaseSeconds: 4)) { cluster in
                 let host = cluster.hosts[0]
                 let data = host.directory + "/data"
@@ -166,8 +167,9 @@ extension EndToEndTests {
                 }
                 try cluster.start()
                 var (command, log) = cluster.recorder("web")
-                try cluster.apply("  web: {command: \(command), hosts: {require: {zone: z1}}}\n")
-                let run = try cluster.waitUntilRunning("web")
+                let rule = canMove ? "prefer" : "require"
+                try cluster.apply("  web: {command: \(command), hosts: {\(rule): {zone: z1}}}\n")
+                let run = try cluster.waitUntilRunning("web", preferring: host.name)
 
                 // The writes would be refused once the host has reported its shortage.
                 try host.exhaustDisk {
@@ -187,11 +189,17 @@ extension EndToEndTests {
                 #expect(
                     agentLog.contains(data) && agentLog.contains("free some space"),
                     "\(agentLog.suffix(600))")
-                // The heartbeats would stop after 10 s if another host could run the job (S11, D6).
+                // The heartbeats stop after 10 s only if another host can run the job (S11, D6).
                 MonotonicClock.sleep(12 + cluster.leaseSeconds)
                 log.readNewLines()
-                let last = log.newest?.lastSeconds ?? 0
-                #expect(last > ended + 10 + cluster.leaseSeconds)
+                if canMove {
+                    let next = try cluster.waitUntilRunning(
+                        "web", above: run.token ?? 0, at: cluster.hosts[1])
+                    #expect(next.host != host.name)
+                    log.readNewLines()
+                } else {
+                    #expect(log.newest?.lastSeconds ?? 0 > ended + 10 + cluster.leaseSeconds)
+                }
                 try #require(log.violations == [])
 
                 // An agent that starts on the full disk waits too.
