@@ -205,7 +205,8 @@ package final class Agent: Sendable {
             notifications.open { api.receive($0) }
             api.space.start(directory: self.configuration.dataDirectory, store: hostInfo.store)
             DirectoryMonitor(
-                node, data: DirectoryProbe(self.configuration.dataDirectory, hasStore: true),
+                node, api.space,
+                data: DirectoryProbe(self.configuration.dataDirectory, hasStore: true),
                 sockets: ConfigurationFile.directory(of: self.configuration.socket),
                 socketLoop: self.socketGroup.next()
             ).run()

@@ -204,6 +204,8 @@ extension StorageTests {
             try #require(unlink(self.fixture.walPath) == 0)
             try store.commit([.ceiling(1)])
             #expect(probe.run() == ESTALE)
+            try #require(symlink(self.fixture.walPath, self.fixture.walPath) == 0)
+            #expect(probe.run() == ELOOP)
         }
 
         @Test("A stale, missing or corrupt commit watermark file is ignored", arguments: 0..<3)

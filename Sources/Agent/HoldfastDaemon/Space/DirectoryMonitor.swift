@@ -29,6 +29,7 @@ final class DirectoryMonitor {
     private static let dropLimit = 5
 
     private let node: APILoopNodeClient
+    private let space: SpaceMonitor
     private let data: Watch
     private let logs: Watch
     private let sockets: Watch
@@ -38,9 +39,10 @@ final class DirectoryMonitor {
 
     /// Creates a monitor whose probes of the socket directory run on `socketLoop`.
     init(
-        _ node: APILoopNodeClient, data: DirectoryProbe, sockets: String, socketLoop: any EventLoop
+        _ node: APILoopNodeClient, _ space: SpaceMonitor, data: DirectoryProbe, sockets: String,
+        socketLoop: any EventLoop
     ) {
-        self.node = node
+        (self.node, self.space) = (node, space)
         self.data = Watch(data, on: node.dataLoop)
         self.logs = Watch(DirectoryProbe(node.logs.directory), on: node.logs.loop)
         self.sockets = Watch(DirectoryProbe(sockets), on: socketLoop)
@@ -67,8 +69,13 @@ final class DirectoryMonitor {
             if watch === self.data, watch.isStalled { self.node.submit(.dataProbeStalled(false)) }
             watch.waited = nil
             self.reportStalls()
+            let isStoreMissing = Errno(rawValue: error) == .staleNFSFileHandle
+            // Another error does not show whether the store is there.
+            if watch === self.data, isStoreMissing || error == 0 {
+                self.space.isStoreMissing = isStoreMissing
+            }
             let text =
-                Errno(rawValue: error) == .staleNFSFileHandle
+                watch === self.data && self.space.isStoreMissing
                 ? "the store in \(probe.directory) was deleted, replaced or unmounted, so this host loses its writes when "
                     + "its agent restarts; mount it again, or run 'holdfast backup FILE' now"
                 : "cannot use \(probe.directory): \(Errno(rawValue: error).fragment); check the disk and the kernel log"

@@ -7,6 +7,8 @@ enum SpaceMessage: Equatable {
     /// Asks a voter for the number of bytes in a scope.
     case query(id: UInt64, Scope)
     case answer(id: UInt64, bytes: Int)
+    /// The sender's data directory no longer has its store. It is repeated every second.
+    case storeMissing
 
     /// A disk or an external store that is nearly full.
     struct Shortage: Equatable {
@@ -47,6 +49,7 @@ enum SpaceMessage: Equatable {
             out.write(UInt8(3))
             out.write(id)
             out.write(Int64(bytes))
+        case .storeMissing: out.write(UInt8(4))
         }
     }
 
@@ -70,6 +73,7 @@ enum SpaceMessage: Equatable {
                         try r.text(limit: Limits.textBytes)
                     }))
         case 3: self = .answer(id: try input.integer(), bytes: Int(try input.integer(in: sizes)))
+        case 4: self = .storeMissing
         default: throw .unknown
         }
     }

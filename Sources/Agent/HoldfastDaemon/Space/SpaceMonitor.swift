@@ -7,7 +7,7 @@ import HoldfastStorage
 import NIOCore
 
 /// Watches the free space of this host's disk and of the external store, and tells all hosts when
-/// one of them is nearly full (D5).
+/// one of them is nearly full, or when this host's store is missing (D5).
 ///
 /// Confined to the API loop.
 package final class SpaceMonitor {
@@ -26,6 +26,23 @@ package final class SpaceMonitor {
     private var reports: [HostName: (shortage: Shortage, until: NIODeadline)] = [:]
     /// The shortage that restricts writes most.
     private(set) var worst: (host: HostName, shortage: Shortage)?
+
+    /// The hosts whose stores are missing, each with the time at which its report expires.
+    private var missingStores: [HostName: NIODeadline] = [:]
+
+    /// Whether this host's agent writes to files that are no longer in its data directory.
+    package var isStoreMissing = false {
+        didSet { if self.isStoreMissing != oldValue { self.publish(repeats: true) } }
+    }
+
+    /// The voters whose stores are missing, if they could choose a value that no disk keeps.
+    var quorumWithoutStores: [HostName]? {
+        guard !self.missingStores.isEmpty, let configuration = self.node.cache.configuration,
+            configuration.engine == .builtin
+        else { return nil }
+        let hosts = configuration.voters.map(\.host).filter { self.missingStores[$0] != nil }
+        return hosts.count >= configuration.majority ? hosts : nil
+    }
 
     /// Whether this host has a copy of all data, and its disk therefore grows with the cluster.
     private var keepsData: Bool {
@@ -117,11 +134,27 @@ package final class SpaceMonitor {
         let own = (isWorking ? [self.disk, self.store] : []).compactMap(\.self)
             .max { $0.rank < $1.rank }
         if own != self.reports[self.node.host]?.shortage || repeats && own != nil {
-            for host in self.node.cache.hosts where host != self.node.host {
-                self.node.send(.space(.shortage(own)), to: host)
-            }
+            self.broadcast(.shortage(own))
         }
         self.receive(own, from: self.node.host)
+        guard repeats else { return }
+        let now = self.node.loop.now
+        self.missingStores = self.missingStores.filter {
+            $0.value > now && $0.key != self.node.host
+        }
+        guard self.isStoreMissing else { return }
+        self.broadcast(.storeMissing)
+        self.recordMissingStore(of: self.node.host)
+    }
+
+    private func broadcast(_ message: SpaceMessage) {
+        for host in self.node.cache.hosts where host != self.node.host {
+            self.node.send(.space(message), to: host)
+        }
+    }
+
+    func recordMissingStore(of host: HostName) {
+        self.missingStores[host] = self.node.loop.now + Self.reportLifetime
     }
 
     func receive(_ shortage: Shortage?, from host: HostName) {

@@ -71,6 +71,7 @@ final class WriteAdmission {
     func receive(_ message: SpaceMessage, from host: HostName) {
         switch message {
         case .shortage(let shortage): self.monitor.receive(shortage, from: host)
+        case .storeMissing: self.monitor.recordMissingStore(of: host)
         case .answer(let id, let bytes): self.meter.receive(bytes, for: id)
         case .query(let id, let scope):
             guard let bytes = self.meter.count(scope) else { return }
@@ -94,6 +95,9 @@ final class WriteAdmission {
         _ write: @autoclosure () -> Write, for request: APIRequest<Body, Response>,
         _ completion: @escaping (Obstacle?) -> Void
     ) {
+        if let hosts = self.monitor.quorumWithoutStores {
+            return completion(Self.obstacle(withoutStores: hosts))
+        }
         let isLimited = !request.access.mayWrite(request.peer)
         let worst = self.monitor.worst.flatMap { isLimited || $0.shortage.isCritical ? $0 : nil }
         guard isLimited || worst != nil else { return completion(nil) }
@@ -147,6 +151,14 @@ final class WriteAdmission {
                 completion(fits == true ? nil : Self.obstacle(isCounted: fits != nil, name, scope))
             }
         }
+    }
+
+    private static func obstacle(withoutStores hosts: [HostName]) -> Obstacle {
+        Obstacle(
+            why: "the store was deleted, replaced or unmounted on "
+                + hosts.map(\.text).joined(separator: ", ") + ", so new data could be lost",
+            next: "do not restart any agent yet. Mount the disk again, or run "
+                + "'holdfast backup FILE' and restore the cluster from that file")
     }
 
     private static func obstacle(isCounted: Bool, _ user: String, _ scope: SpaceMessage.Scope)

@@ -20,12 +20,18 @@ package struct DirectoryProbe: Sendable {
 
     /// Waits for the file system and its device.
     ///
-    /// - Returns: The error number if either has failed, `ESTALE` if the directory no longer has the store's files,
-    ///   and otherwise 0.
+    /// - Returns: `ESTALE` if the directory no longer has the store's files, the number of any other error, or 0.
     package func run() -> CInt {
         // Linux waits for the right to write to the file system before it looks for the name.
         if rmdir(self.directory + "/.probe") != 0, errno == EIO || errno == EROFS { return errno }
         if self.store >= 0, holdfast_read_uncached(self.store) == -EIO { return EIO }
-        return self.files.allSatisfy { (try? FileIdentity(of: $0.key)) == $0.value } ? 0 : ESTALE
+        for (path, known) in self.files {
+            var file = known
+            let error = -holdfast_file_identity(path, &file.inode, &file.birthTimeNanoseconds)
+            // A file that cannot be examined may still be there.
+            guard [0, ENOENT, ENOTDIR].contains(error) else { return error }
+            guard error == 0, file.isSameFile(as: known) else { return ESTALE }
+        }
+        return 0
     }
 }

@@ -56,7 +56,7 @@ struct OpaquePeerMessageTests {
             .log(.chunk(id: 1, offset: 2, LogChunk([3], run: 4, lineCount: 5), isLast: true)),
             .log(.windowUpdate(id: 1, offset: 2, window: 3, retransmit: true)),
             .port(.list([key: port])), .port(.listenErrors([key: "in use"], omitted: 2)),
-            .prerequisites(.query(id: 1, prerequisites)),
+            .space(.storeMissing), .prerequisites(.query(id: 1, prerequisites)),
             .prerequisites(
                 .answer(
                     id: 2,

@@ -150,6 +150,19 @@ final class WriteQuotaTests {
         #expect(try admitted(on: granted) >= 10)
     }
 
+    @Test("The only voter accepts no new data while its store is missing")
+    func missingStore() throws {
+        let (server, user) = try self.start()
+        try server.apply(["q"], Self.queue)
+        try server.withState { $0.space.isStoreMissing = true }
+        #expect(try self.put("b/k", 1, on: nil)?.contains("unmounted on h1") == true)
+        #expect(try self.refusal("POST /v1/queues/q/tasks", #"{"arguments":[]}"#, on: nil) != nil)
+        #expect(try self.refusal("POST /v1/locks/leader", "{}", on: user) != nil)
+        #expect(throws: APIFailure.self) { try server.apply(["new"]) }
+        try server.withState { $0.space.isStoreMissing = false }
+        #expect(try self.put("b/k", 1, on: nil) == nil)
+    }
+
     @Test("Near the end of a disk, users and then everyone can add nothing, but keep working")
     func shortage() throws {
         let (server, user) = try self.start()

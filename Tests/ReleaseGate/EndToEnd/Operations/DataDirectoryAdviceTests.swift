@@ -271,6 +271,37 @@ extension EndToEndTests {
             }
         }
 
+        @Test(
+            "Once most stores are deleted, writes fail and a backup saves the data (D5)",
+            arguments: [1, 3])
+        func deletedStores(size: Int) throws {
+            try Cluster.runFormed(.init(size: size, leaseSeconds: 3)) { cluster in
+                let (first, last) = (cluster.hosts[0], cluster.hosts[size - 1])
+                try cluster.apply("  web: {command: [sleep, '1000']}\n")
+                let run = try cluster.waitUntilRunning("web")
+                for host in cluster.hosts.prefix(size / 2 + 1) {
+                    try cluster.expectCommand("holdfast kv put --replace precious \(host.name)")
+                    try Self.run("rm -r data/*", on: host, cluster)
+                    try cluster.retryUntilSuccess("holdfast status | grep 'was deleted'", at: host)
+                    // The report reaches the other hosts within a second.
+                    MonotonicClock.sleep(1)
+                }
+                try cluster.retryUntilSuccess(
+                    "holdfast kv put --replace a b; test $? = 75", at: last)
+                try cluster.expectCommand("holdfast lock l -- true", status: 75, prints: "backup")
+                try cluster.expectCommand("holdfast rekey", status: 74, prints: "is mounted")
+                try Self.run("holdfast backup backup", on: first, cluster)
+                #expect(try cluster.waitUntilRunning("web").pid == run.pid)
+
+                for host in cluster.hosts { _ = try host.stop() }
+                try first.start()
+                try first.waitUntilResponding()
+                try Self.run(Self.restoreBackup, on: first, cluster)
+                try cluster.retryUntilSuccess(
+                    "holdfast kv get precious | grep h\(size / 2 + 1)", within: 20)
+            }
+        }
+
         @Test("A moved member rejoins, and a cluster continues after all its directories moved")
         func movedMembers() throws {
             try Cluster.runFormed { cluster in
