@@ -185,8 +185,8 @@ package final class Agent: Sendable {
         let client = try apiLoop.flatSubmit {
             let node = APILoopNodeClient(
                 host: self.configuration.name, health: health, commands: commands, logs: logs,
-                dataLoop: self.dataGroup.next(), logger: self.logger, loop: apiLoop)
-            node.lockClients = self.lockClients
+                dataLoop: self.dataGroup.next(), lockClients: self.lockClients, logger: self.logger,
+                loop: apiLoop)
             node.rejectedConfiguration = self.source.rejection.map {
                 .init(
                     file: ConfigurationFile.absolutePath(self.source.file),

@@ -113,8 +113,8 @@ package final class SingleHostCluster: Sendable {
         }.wait()
         try self.loop.submit {
             let client = APILoopNodeClient(
-                host: host, health: health, commands: commands, logs: logs, logger: logger,
-                loop: self.loop)
+                host: host, health: health, commands: commands, logs: logs, lockClients: nil,
+                logger: logger, loop: self.loop)
             self.client.value = client
             notifications.open { [api = self.api] in api.value?.receive($0) ?? client.receive($0) }
         }.wait()

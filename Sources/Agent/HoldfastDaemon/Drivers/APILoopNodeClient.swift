@@ -55,7 +55,7 @@ package final class APILoopNodeClient {
     /// for peers.
     var addresses: AdvertisedAddressManager?
     /// The connections of lock clients, shared with the guard channel.
-    var lockClients: LockClientConnections?
+    let lockClients: LockClientConnections?
     /// The completion of a pending `releaseSession`.
     private var releaseHandler: (() -> Void)?
 
@@ -74,14 +74,16 @@ package final class APILoopNodeClient {
     ///   - commands: The mailbox of the lease loop.
     ///   - logs: The collector of job output.
     ///   - dataLoop: The loop that may block on the data directory, by default the log loop.
+    ///   - lockClients: The connections that the guard channel shares, or `nil` without a real guard.
     ///   - logger: The logger for cluster events.
     ///   - loop: The API loop.
     package init(
         host: HostName, health: NodeHealth, commands: Mailbox<NodeCommand>, logs: LogCollector,
-        dataLoop: (any EventLoop)? = nil, logger: Logger, loop: any EventLoop
+        dataLoop: (any EventLoop)? = nil, lockClients: LockClientConnections?, logger: Logger,
+        loop: any EventLoop
     ) {
         precondition(commands.loop !== loop, "user requests must not run on the lease loop")
-        self.host = host
+        (self.host, self.lockClients) = (host, lockClients)
         self.cache = ClusterCache(host: host, health: health)
         self.commands = commands
         self.logs = logs
