@@ -20,8 +20,8 @@ import testlist
 OUT = Path(".build/gate")
 PACKAGE = OUT / "package"
 INCONCLUSIVE = 75
-# The number of checks at a time.
-STAGES = {"compute": 2, "pool": 2 * len(os.sched_getaffinity(0)) + 1, "quiet": 3}
+# The number of checks at a time. The pool comes first, because it finds most failures.
+STAGES = {"pool": 2 * len(os.sched_getaffinity(0)) + 1, "compute": 2, "quiet": 3}
 
 # --- Inputs. A directory stands for the files in it.
 
@@ -91,17 +91,22 @@ def script(stage, command, inputs=(), builds=("package",), weight=1):
                  inputs=[*own, *inputs])
 
 
+def background(command, inputs, builds):
+    """Returns a check that only computes and has no time limit, so it can fill the idle time of the pool."""
+    return dataclasses.replace(script("pool", command, inputs, builds, weight=0), is_background=True)
+
+
 def script_phases():
     deb, programs = f"{PACKAGE}/holdfast_*.deb", '"$HOLDFAST_PROGRAMS"'
     return {
         "package": [script("compute", f"Tests/Scripts/check-programs {PACKAGE}", weight=0)],
-        "mutants": [script("compute", "Tests/Scripts/run-mutants", [*SIMULATOR, "Tests/ReleaseGate/Mutants"], ())],
+        "mutants": [background("Tests/Scripts/run-mutants", [*SIMULATOR, "Tests/ReleaseGate/Mutants"], ())],
         "models": [
-            script("compute", ".build/release/holdfast-simulate explore all", SIMULATOR, ("simulator",)),
+            background(".build/release/holdfast-simulate explore all", SIMULATOR, ("simulator",)),
             script("compute", ".build/release/holdfast-slow-tests --testing-library swift-testing",
                    [*SIMULATOR, "Tests/ReleaseGate/Slow", "Tests/Golden/models"], ("simulator", "slow tests"))],
         "simulation": [
-            script("compute", "Tests/Scripts/check-seeds .build/release/holdfast-simulate", SIMULATOR, ("simulator",))],
+            background("Tests/Scripts/check-seeds .build/release/holdfast-simulate", SIMULATOR, ("simulator",))],
         "fuzz": [script("compute", "Tests/Scripts/run-fuzzer 15",
                         ["Tests/ReleaseGate/Fuzz", "Tests/Golden", "Tests/Support/API", "examples", "units"], ())],
         "sanitizer": [script("pool", "Tests/Scripts/check-sanitizer",
@@ -109,8 +114,7 @@ def script_phases():
         "confined": [script("pool", "Tests/Scripts/check-confined", [*EVERYDAY_TESTS, "Tests/Scripts/run-confined"],
                             ("tests",), weight=3)],
         "shell": [script("pool", "Tests/Scripts/check-shell", EVERYTHING, ())],
-        "swiftpm": [
-            script("compute", "Tests/Scripts/check-swift-commands", EVERYDAY_TESTS, ())],
+        "swiftpm": [script("compute", "Tests/Scripts/check-swift-commands", EVERYDAY_TESTS, ("tests",))],
         "disks": [script("pool", f"Tests/Scripts/check-disk-errors {programs}")],
         "interruptions": [
             script("pool", f"Tests/Scripts/check-interruptions {programs} builtin 60 && "
@@ -291,7 +295,8 @@ class Gate:
         self.phases, self.is_debug = phases, "--debug" in options
         self.is_regular = not (selection or self.is_debug or any(
             name.startswith("HOLDFAST_") for name in os.environ))
-        self.builds_tools = bool({"components", "sanitizer", "confined"} & {*phases}) and not (selection or self.is_debug)
+        self.builds_tools = bool({"components", "sanitizer", "confined", "swiftpm"} & {*phases}) and not (
+            selection or self.is_debug)
         os.environ.setdefault("HOLDFAST_SEED", str(random.randrange(1, 10**9)))
         os.environ["HOLDFAST_GATE"] = "debug" if self.is_debug else "1"
         if not self.is_debug:

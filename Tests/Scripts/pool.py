@@ -28,6 +28,8 @@ class Job:
     environment: dict = dataclasses.field(default_factory=dict)
     # The number of workers that the job stands for.
     weight: int = 1
+    # Whether it gets only the processor time that no other process wants.
+    is_background: bool = False
     # If there are tests, the command is that of the test program, and it gets a network of its own.
     tests: list = dataclasses.field(default_factory=list)
     # The file that has the output while the job runs, and stays if it is interrupted.
@@ -89,6 +91,14 @@ class TestProgram:
         return [*self.command, "--no-parallel", *(f"{option}=^{re.escape(text)}" for option, text in options)]
 
 
+def use_only_idle_time():
+    """Gives this process and its children the lowest priority. It must be the leader of a new session."""
+    os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
+    # With autogroups, a priority counts only within a session; see sched(7).
+    with contextlib.suppress(OSError):
+        Path("/proc/self/autogroup").write_text("19")
+
+
 def isolate_network():
     """Moves this process into a new network namespace with a loopback interface, if it is allowed to."""
     clone_newnet, set_interface_flags, up = 0x40000000, 0x8914, 1
@@ -105,13 +115,17 @@ class Worker:
                 signal.signal(number, signal.SIG_DFL)
             if job.tests:
                 isolate_network()
+            if job.is_background:
+                os.setsid()
+                use_only_idle_time()
 
         self.job, self.began, self.unread = job, time.monotonic(), 0
         self.file = job.log.open("wb+") if job.log else tempfile.TemporaryFile()
         fcntl.fcntl(self.file, fcntl.F_SETFL, os.O_APPEND)
         self.process = subprocess.Popen(
             job.command, cwd=ROOT, env=os.environ | job.environment, stdin=subprocess.DEVNULL,
-            stdout=self.file, stderr=subprocess.STDOUT, preexec_fn=prepare, process_group=0)
+            stdout=self.file, stderr=subprocess.STDOUT, preexec_fn=prepare,
+            process_group=None if job.is_background else 0)
 
     def read(self, start=0):
         return os.pread(self.file.fileno(), os.fstat(self.file.fileno()).st_size, start)
