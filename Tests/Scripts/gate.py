@@ -196,7 +196,7 @@ def test_checks(phase, known, selection, is_debug):
     groups = {}
     for test in testlist.require([test for test in known if re.search(TEST_PHASES[phase], test.id)], selection):
         stage = ("pool" if is_debug else "quiet" if test.is_timed
-                 else "compute" if re.search(BESIDE_COMPUTE, test.id) else "pool")
+                 else "compute" if re.search(BESIDE_COMPUTE, test.id) or test.target in OPTIMIZED else "pool")
         name = re.split("[./]", test.id)[-2] if test.target == "EndToEndTests" else test.target
         groups.setdefault((name, stage), []).append(test)
     files_with_tests = {test.file for test in known}
@@ -213,11 +213,11 @@ def test_checks(phase, known, selection, is_debug):
         if any(re.search(rb"Documentation|README", file.read_bytes()) for file in files):
             inputs += ["Sources/Documentation", "README.md"]
         # The timed chaos test restarts whole clusters, and its limit is for an idle machine.
-        weight = STAGES[stage] if (name, stage) == ("ChaosTests", "quiet") else int(stage != "compute")
+        weight = {"quiet": STAGES["quiet"], "compute": 0}.get(stage, 1) if name == "ChaosTests" else 1
         checks.append(Check(
             name + (" (timed)" if stage == "quiet" else ""), tests=tests, stage=stage, weight=weight,
             environment={"HOLDFAST_TEST_ENGINE": phase} if phase in ("etcd", "postgresql") else {},
-            builds=("tests",) if is_debug else ("optimized tests",) if name in OPTIMIZED and stage == "pool"
+            builds=("tests",) if is_debug else ("optimized tests",) if name in OPTIMIZED and stage == "compute"
             else ("package", "tests"),
             inputs=EVERYTHING if name == "TidyTests" else inputs))
     return checks
@@ -250,11 +250,11 @@ def build_commands(checks, builds_tools):
     }
 
 
-def build(checks, builds_tools):
-    """Makes the builds that the checks need, and fails the checks whose build fails."""
+def build(names, checks, builds_tools):
+    """Makes the named builds, and fails the checks whose build fails."""
     for name, command in build_commands(checks, builds_tools).items():
         dependents = [check for check in checks if name in check.builds and check.status is None]
-        if not dependents:
+        if name not in names or not dependents:
             continue
         print(f"Build: {name}", flush=True)
         [job] = pool.run([pool.Job(name, ["bash", "-ec", command])], 1, echoes=True)
@@ -359,21 +359,29 @@ class Gate:
         packages = sorted({name for check in self.due for name in debian_packages(check.phase)})
         if subprocess.run(["Tests/Scripts/install-dependencies", *packages]).returncode:
             sys.exit(1)
-        build(self.due, self.builds_tools)
-        self.stage_seconds["builds"] = time.monotonic() - began
-        for check in self.due:
-            if check.status is not None:
-                self.record(check)
+        self.stage_seconds["builds"], built = time.monotonic() - began, set()
         with contextlib.ExitStack() as programs:
-            for name, directory in TEST_PROGRAMS.items():
-                checks = [check for check in self.due if name in check.builds and check.tests and check.status is None]
-                program = checks and programs.enter_context(pool.TestProgram(self.known, directory))
-                for check in checks:
-                    check.command = program.command_for(check.tests)
             for stage in STAGES:
+                began = time.monotonic()
+                names = {name for check in self.due if check.stage == stage for name in check.builds} - built
+                self.prepare(names, programs)
+                built |= names
+                self.stage_seconds["builds"] += time.monotonic() - began
                 began = time.monotonic()
                 self.run_stage(stage)
                 self.stage_seconds[stage] = time.monotonic() - began
+
+    def prepare(self, names, programs):
+        """Makes the named builds, and gives the checks that use their tests a command."""
+        build(names, self.due, self.builds_tools)
+        for check in self.due:
+            if check.status is not None and check.key not in self.results:
+                self.record(check)
+        for name in TEST_PROGRAMS.keys() & names:
+            checks = [check for check in self.due if name in check.builds and check.tests and check.status is None]
+            program = checks and programs.enter_context(pool.TestProgram(self.known, TEST_PROGRAMS[name]))
+            for check in checks:
+                check.command = program.command_for(check.tests)
 
     def summarize(self):
         """Prints the failures and the summary, and returns the exit status."""
