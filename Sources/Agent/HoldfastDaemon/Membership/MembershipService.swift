@@ -34,6 +34,8 @@ final class MembershipService {
     /// How long a response waits for an automatic follow-up, such as a new session or a voter
     /// change.
     private static let waitTimeout = Duration.seconds(10)
+    /// How long a removal waits for the takeover that it causes on an external store.
+    private static let takeoverTimeout = TimeAmount.seconds(20)
 
     init(_ context: APIServiceContext, restart: AgentReexec) {
         self.context = context
@@ -158,30 +160,55 @@ final class MembershipService {
     private func removeAndRevoke(
         _ host: HostName, _ summary: String, _ completion: @escaping (APIFailure?) -> Void
     ) {
-        func remove(then body: @escaping () -> Void) {
+        let deadline = NIODeadline.now() + Self.takeoverTimeout
+        func remove(_ done: @escaping (APIFailure?) -> Void) {
             self.request(.remove(host), summary) { result in
-                guard case .failure(let failure) = result else { return body() }
+                guard case .failure(let failure) = result else { return done(nil) }
                 self.node.refresh {
                     // The peers can reject this host before it learns that its removal is chosen.
                     let isRemoved =
                         self.cache.hostRecords[host]?.isMember == false
                         || host == self.hostInfo.host && self.cache.health.isRemoved
-                    if isRemoved { body() } else { completion(failure) }
+                    done(isRemoved ? nil : failure)
                 }
             }
         }
         guard host != self.hostInfo.host else {
             // This host cannot write after its removal.
-            return self.invitations.revokeAll(summary) { failure in
-                if let failure, !self.cache.health.isRemoved { return completion(failure) }
-                remove { completion(nil) }
+            return self.retryDuringTakeover(until: deadline) { done in
+                self.invitations.revokeAll(summary) { done(self.cache.health.isRemoved ? nil : $0) }
+            } then: { failure in
+                if let failure { return completion(failure) }
+                self.retryDuringTakeover(until: deadline, remove, then: completion)
             }
         }
-        remove {
-            self.invitations.revokeAll("removed \(host), but cannot revoke the invitations") {
+        remove { failure in
+            if let failure { return completion(failure) }
+            self.retryDuringTakeover(until: deadline) {
+                self.invitations.revokeAll("removed \(host), but cannot revoke the invitations", $0)
+            } then: {
                 var failure = $0
                 failure?.document.hint = "once there is a quorum, run 'holdfast invite --revoke'"
                 completion(failure)
+            }
+        }
+    }
+
+    /// Repeats an idempotent step that got no answer from an external store's voter.
+    ///
+    /// A voter that leaves or is removed hands over at once (V9), and no host serves until its successor has loaded the rows.
+    private func retryDuringTakeover(
+        until deadline: NIODeadline,
+        _ step: @escaping (_ done: @escaping (APIFailure?) -> Void) -> Void,
+        then completion: @escaping (APIFailure?) -> Void
+    ) {
+        step { failure in
+            guard failure?.status == 503 || failure?.status == 504,
+                let engine = self.cache.configuration?.engine, engine != .builtin,
+                NIODeadline.now() < deadline
+            else { return completion(failure) }
+            self.node.loop.assumeIsolated().scheduleTask(in: .milliseconds(100)) {
+                self.retryDuringTakeover(until: deadline, step, then: completion)
             }
         }
     }

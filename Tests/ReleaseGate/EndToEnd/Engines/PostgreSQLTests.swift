@@ -236,6 +236,32 @@ extension EndToEndTests {
             }
         }
 
+        @Test(
+            "The voter can leave or be removed although nobody serves for a while (V9)",
+            arguments: [true, false])
+        func slowTakeover(leaves: Bool) throws {
+            try Cluster.runFormed(.init(size: 2, postgresql: .init())) { cluster in
+                // A new agent refuses a removal until it knows which hosts are up.
+                MonotonicClock.sleep(cluster.leaseSeconds)
+                // The revocation of the invitations is the only new row, and it is refused for 8 s.
+                try #require(cluster.postgresql).run(
+                    "CREATE SEQUENCE public.began; GRANT ALL ON public.began TO PUBLIC",
+                    """
+                    CREATE FUNCTION public.refuse() RETURNS trigger LANGUAGE plpgsql AS 'DECLARE
+                    now bigint := extract(epoch FROM clock_timestamp());
+                    BEGIN
+                    IF NOT (SELECT is_called FROM public.began) THEN PERFORM setval($$public.began$$, now); END IF;
+                    IF now < (SELECT last_value + 8 FROM public.began) THEN RAISE query_canceled; END IF;
+                    RETURN NULL; END'
+                    """,
+                    "CREATE TRIGGER refuse AFTER INSERT ON holdfast.holdfast_rows "
+                        + "FOR EACH ROW EXECUTE FUNCTION public.refuse()")
+                try cluster.expectCommand(
+                    leaves ? "holdfast leave" : "holdfast remove h1",
+                    at: cluster.hosts[leaves ? 0 : 1], prints: "invitations were revoked")
+            }
+        }
+
         @Test("A warning of the server is shown, and a stalled commit blocks no takeover")
         func warningAndStalledCommit() throws {
             try Cluster.runFormed(.init(size: 2, postgresql: .init())) { cluster in
