@@ -114,7 +114,7 @@ def script_phases():
         "confined": [script("pool", "Tests/Scripts/check-confined", [*EVERYDAY_TESTS, "Tests/Scripts/run-confined"],
                             ("tests",), weight=3)],
         "shell": [script("pool", "Tests/Scripts/check-shell", EVERYTHING, ())],
-        "swiftpm": [script("compute", "Tests/Scripts/check-swift-commands", EVERYDAY_TESTS, ("tests",))],
+        "swiftpm": [script("compute", "Tests/Scripts/check-swift-commands", EVERYDAY_TESTS, ())],
         "disks": [script("pool", f"Tests/Scripts/check-disk-errors {programs}")],
         "interruptions": [
             script("pool", f"Tests/Scripts/check-interruptions {programs} builtin 60 && "
@@ -295,8 +295,7 @@ class Gate:
         self.phases, self.is_debug = phases, "--debug" in options
         self.is_regular = not (selection or self.is_debug or any(
             name.startswith("HOLDFAST_") for name in os.environ))
-        self.builds_tools = bool({"components", "sanitizer", "confined", "swiftpm"} & {*phases}) and not (
-            selection or self.is_debug)
+        self.builds_tools = bool({"components", "sanitizer", "confined"} & {*phases}) and not (selection or self.is_debug)
         os.environ.setdefault("HOLDFAST_SEED", str(random.randrange(1, 10**9)))
         os.environ["HOLDFAST_GATE"] = "debug" if self.is_debug else "1"
         if not self.is_debug:
