@@ -196,19 +196,24 @@ final class MembershipService {
 
     /// Repeats an idempotent step that got no answer from an external store's voter.
     ///
-    /// A voter that leaves or is removed hands over at once (V9), and no host serves until its successor has loaded the rows.
+    /// A voter that leaves or is removed hands over at once (V9), and no host serves until its
+    /// successor has loaded the rows. An attempt with an unknown outcome can still take effect, so
+    /// its failure, `unknown`, is reported instead of a later lack of a quorum.
     private func retryDuringTakeover(
-        until deadline: NIODeadline,
+        until deadline: NIODeadline, after unknown: APIFailure? = nil,
         _ step: @escaping (_ done: @escaping (APIFailure?) -> Void) -> Void,
         then completion: @escaping (APIFailure?) -> Void
     ) {
         step { failure in
-            guard failure?.status == 503 || failure?.status == 504,
-                let engine = self.cache.configuration?.engine, engine != .builtin,
+            guard failure?.status == 503 || failure?.status == 504 else {
+                return completion(failure)
+            }
+            let unknown = failure?.status == 504 ? failure : unknown
+            guard let engine = self.cache.configuration?.engine, engine != .builtin,
                 NIODeadline.now() < deadline
-            else { return completion(failure) }
+            else { return completion(unknown ?? failure) }
             self.node.loop.assumeIsolated().scheduleTask(in: .milliseconds(100)) {
-                self.retryDuringTakeover(until: deadline, step, then: completion)
+                self.retryDuringTakeover(until: deadline, after: unknown, step, then: completion)
             }
         }
     }
