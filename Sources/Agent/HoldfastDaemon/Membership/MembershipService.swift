@@ -198,18 +198,17 @@ final class MembershipService {
     ///
     /// A voter that leaves or is removed hands over at once (V9), and no host serves until its
     /// successor has loaded the rows. An attempt with an unknown outcome can still take effect, so
-    /// its failure, `unknown`, is reported instead of a later lack of a quorum.
+    /// its failure, `unknown`, is reported instead of any later one.
     private func retryDuringTakeover(
         until deadline: NIODeadline, after unknown: APIFailure? = nil,
         _ step: @escaping (_ done: @escaping (APIFailure?) -> Void) -> Void,
         then completion: @escaping (APIFailure?) -> Void
     ) {
         step { failure in
-            guard failure?.status == 503 || failure?.status == 504 else {
-                return completion(failure)
-            }
-            let unknown = failure?.status == 504 ? failure : unknown
-            guard let engine = self.cache.configuration?.engine, engine != .builtin,
+            guard let failure else { return completion(nil) }
+            let unknown = failure.status == 504 ? failure : unknown
+            guard failure.status == 503 || failure.status == 504,
+                let engine = self.cache.configuration?.engine, engine != .builtin,
                 NIODeadline.now() < deadline
             else { return completion(unknown ?? failure) }
             self.node.loop.assumeIsolated().scheduleTask(in: .milliseconds(100)) {
@@ -465,6 +464,11 @@ final class MembershipService {
                 failure.document.hint =
                     "the jobs on \(host) were stopped. Once there is a quorum, run "
                     + "'holdfast leave' again, or 'holdfast undrain \(shell: host)' to stay"
+            } else if failure.status == 504 {
+                failure.document.hint =
+                    "the jobs on \(host) were stopped, and it may have been removed. Once there "
+                    + "is a quorum, run 'holdfast leave' again. To stay, check that 'holdfast "
+                    + "hosts' still lists it, and run 'holdfast undrain \(shell: host)'"
             }
             self.node.reopenSession()
             self.node.request(.drain(host, nil)) { _ in completion(.failure(failure)) }

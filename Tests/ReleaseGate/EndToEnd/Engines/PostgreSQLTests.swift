@@ -262,6 +262,32 @@ extension EndToEndTests {
             }
         }
 
+        @Test("A leave that loses the database during a write reports an unknown outcome")
+        func unknownLeave() throws {
+            try Cluster.runFormed(.init(size: 2, postgresql: .init())) { cluster in
+                MonotonicClock.sleep(cluster.leaseSeconds)
+                let database = try #require(cluster.postgresql)
+                // From the revocation of the invitations on, every commit fails.
+                try database.run(
+                    "CREATE SEQUENCE public.began; GRANT ALL ON public.began TO PUBLIC",
+                    """
+                    CREATE FUNCTION public.refuse() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN
+                    IF TG_OP = $$INSERT$$ THEN PERFORM nextval($$public.began$$); END IF;
+                    IF (SELECT is_called FROM public.began) THEN RAISE query_canceled; END IF;
+                    RETURN NULL; END'
+                    """,
+                    "CREATE TRIGGER refuse AFTER INSERT ON holdfast.holdfast_rows "
+                        + "FOR EACH ROW EXECUTE FUNCTION public.refuse()",
+                    "CREATE TRIGGER refuse AFTER UPDATE ON holdfast.holdfast_heads "
+                        + "FOR EACH ROW EXECUTE FUNCTION public.refuse()")
+                try cluster.expectCommand(
+                    "holdfast leave 2>&1; test $? = 75", at: cluster.hosts[0],
+                    prints: "it may have been removed")
+                try database.run("DROP FUNCTION public.refuse CASCADE")
+                try cluster.retryUntilSuccess("holdfast leave", at: cluster.hosts[0])
+            }
+        }
+
         @Test("A warning of the server is shown, and a stalled commit blocks no takeover")
         func warningAndStalledCommit() throws {
             try Cluster.runFormed(.init(size: 2, postgresql: .init())) { cluster in
