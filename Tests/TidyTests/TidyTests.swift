@@ -331,6 +331,18 @@ struct TidyTests {
         }
     }
 
+    /// An entry ends with its name, so a copy of all 256 bytes can overrun the buffer of `readdir`.
+    @Test("The name of a directory entry is read in place")
+    func directoryEntries() throws {
+        let pattern = /&\w+\.pointee\.d_name/
+        for file in try SourceFile.all(in: "Sources") + SourceFile.all(in: "Tests")
+        where !file.path.contains("TidyTests") {
+            for (number, line) in file.code(with: "pointee.d_name") where !line.contains(pattern) {
+                Issue.record("\(file.path):\(number): pass it with &, or use DirectoryListing")
+            }
+        }
+    }
+
     /// The runtime of Swift 6.3 can overrun its buffer when it reads through such a key path.
     @Test("No key path has an optional chain")
     func optionalKeyPaths() throws {

@@ -6,6 +6,7 @@ import HoldfastListeners
 import HoldfastProcesses
 import HoldfastSpec
 import HoldfastStorage
+import HoldfastSystem
 import Logging
 import SystemPackage
 
@@ -212,14 +213,8 @@ package enum AgentProcess {
         keeping listeners: Listeners, startFailure: String? = nil
     ) -> ReexecError {
         // The new program must not inherit this process's other descriptors.
-        if let directory = opendir("/proc/self/fd") {
-            while let entry = readdir(directory) {
-                let name = withUnsafeBytes(of: entry.pointee.d_name) { bytes in
-                    String(decoding: bytes.prefix { $0 != 0 }, as: UTF8.self)
-                }
-                if let number = CInt(name), number > 2 { _ = fcntl(number, F_SETFD, FD_CLOEXEC) }
-            }
-            closedir(directory)
+        for name in DirectoryListing.names(in: "/proc/self/fd", startingWith: "") {
+            if let number = CInt(name), number > 2 { _ = fcntl(number, F_SETFD, FD_CLOEXEC) }
         }
         let kept = listeners.stored
         for descriptor in kept.values { _ = fcntl(descriptor, F_SETFD, 0) }

@@ -41,7 +41,7 @@ enum ProcessMetrics {
         defer { closedir(directory) }
         var count = 0.0
         while let entry = readdir(directory) {
-            let name = withUnsafeBytes(of: entry.pointee.d_name) { bytes in
+            let name = withUnsafeBytes(of: &entry.pointee.d_name) { bytes in
                 String(decoding: bytes.prefix { $0 != 0 }, as: UTF8.self)
             }
             guard Int32(name) != nil else { continue }

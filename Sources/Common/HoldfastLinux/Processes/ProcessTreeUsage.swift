@@ -34,15 +34,10 @@ package struct ProcessTreeUsage: Sendable {
     }
 
     private static func children(of processID: Int32) -> [Int32] {
-        guard let threads = opendir("/proc/\(processID)/task") else { return [] }
-        defer { closedir(threads) }
+        let threads = ProcFile.numberedEntries(of: "/proc/\(processID)/task", upTo: Self.limit)
         var children: [Int32] = []
-        for _ in 0..<Self.limit where children.count < Self.limit {
-            guard let entry = readdir(threads) else { break }
-            let name = withUnsafeBytes(of: entry.pointee.d_name) {
-                String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self)
-            }
-            let path = "/proc/\(processID)/task/\(name)/children"
+        for thread in threads where children.count < Self.limit {
+            let path = "/proc/\(processID)/task/\(thread)/children"
             children += ProcFile.processIDs(in: path, upTo: Self.limit) ?? []
         }
         return children
