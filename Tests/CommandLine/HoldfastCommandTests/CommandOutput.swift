@@ -17,7 +17,7 @@ struct CommandOutput {
     /// The process is killed after about three minutes.
     static func runCLI(
         _ arguments: [String], socket: String? = nil, environment: [String: String] = [:],
-        input: String = "", directory: String? = nil
+        input: String = "", directory: String? = nil, timeout: Double = 180
     ) throws -> CommandOutput {
         let defaults = [
             "PATH": "/usr/bin:/bin", "HOME": "/tmp", "XDG_RUNTIME_DIR": "/nonexistent",
@@ -30,7 +30,7 @@ struct CommandOutput {
         let command = [Self.programDirectory + "/holdfast"] + allArguments
         let process = try TestProcess(
             command, environment: variables, input: input, directory: directory)
-        return process.waitForExit()
+        return process.waitForExit(within: timeout)
     }
 }
 

@@ -77,12 +77,16 @@ struct BulkCommandTests {
         // Only the agent can find that the last job has the port of another one.
         try server.apply(
             ["other"], #"{"command": ["a"], "start": "on-demand", "socket": "/tmp/s"}"#)
-        let refused = try CommandOutput.runCLI(
-            ["apply", "-"], socket: server.socket,
-            input: file + "  zz: {command: [a], socket: /tmp/s}\n")
+        // The limit only ends a run that hangs. Unoptimized programs need a minute of processor
+        // time for this file, and share the processors with the gate's other checks.
+        func apply(_ file: String) throws -> CommandOutput {
+            try CommandOutput.runCLI(
+                ["apply", "-"], socket: server.socket, input: file, timeout: 1200)
+        }
+        let refused = try apply(file + "  zz: {command: [a], socket: /tmp/s}\n")
         #expect(refused.status == 65, "\(refused.errorOutput)")
         #expect(try server.call(EndpointRequest(.getKey, keys[0])).desiredState == .absent)
-        let complete = try CommandOutput.runCLI(["apply", "-"], socket: server.socket, input: file)
+        let complete = try apply(file)
         #expect(complete.status == 0, "\(complete.errorOutput)")
         #expect(
             complete.output.split(separator: "\n").count { $0.contains("created") } == keys.count)
