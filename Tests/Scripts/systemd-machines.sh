@@ -43,6 +43,8 @@ make_machine() { # NAME NUMBER
     : > "$etc/fstab"
     # Rebuilding the index of the man pages would take seconds at each installation.
     rm -f "$root/root/var/lib/man-db/auto-update"
+    # Each command over SSH would run root's startup files from this machine, which can be slow.
+    rm -f "$root/root/root/".{bashrc,profile,bash_profile}
     local unit
     for unit in systemd-timesyncd.service systemd-logind.service dbus.service dbus.socket \
         systemd-udevd.service systemd-networkd.service getty.target systemd-journald-audit.socket \
@@ -77,9 +79,9 @@ booted() { # NAME
 }
 
 on() { # NAME COMMAND...
-    local name=$1 leader
+    local nspawn=${inits[$1]} leader=
     shift
-    leader=$(pgrep -P "${inits[$name]}" | head -1)
+    read -r leader _ 2>/dev/null <"/proc/$nspawn/task/$nspawn/children" || true
     [ -n "$leader" ] || return 1
     nsenter -t "$leader" -a env -i PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin \
         TERM="${TERM:-dumb}" HOME=/root LANG=C.UTF-8 HOLDFAST_MIN_HEALTHY_TIME=1s "$@"
