@@ -14,7 +14,7 @@ struct CommandOutput {
 
     /// Runs the `runCLI` executable and waits for it to exit.
     ///
-    /// The process is killed after about three minutes.
+    /// The process is killed after about `timeout` seconds.
     static func runCLI(
         _ arguments: [String], socket: String? = nil, environment: [String: String] = [:],
         input: String = "", directory: String? = nil, timeout: Double = 180
