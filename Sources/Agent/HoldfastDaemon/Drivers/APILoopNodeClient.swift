@@ -56,8 +56,8 @@ package final class APILoopNodeClient {
     var addresses: AdvertisedAddressManager?
     /// The connections of lock clients, shared with the guard channel.
     let lockClients: LockClientConnections?
-    /// The completion of a pending `releaseSession`.
-    private var releaseHandler: (() -> Void)?
+    /// The completions of the pending calls of `releaseSession`.
+    private var releaseHandlers: [() -> Void] = []
 
     private var rejectedJoinCount = 0
     private var lastRequestID: UInt64 = 0
@@ -176,8 +176,13 @@ package final class APILoopNodeClient {
     ///
     /// `reopenSession` reverses the release.
     func releaseSession(_ body: @escaping () -> Void) {
-        self.releaseHandler = body
+        self.releaseHandlers.append(body)
         self.submit(.releaseSession)
+    }
+
+    /// Ends the wait of `releaseSession` if the session has stopped serving but cannot be released.
+    func repeatPendingRelease() {
+        if !self.releaseHandlers.isEmpty { self.submit(.releaseSession) }
     }
 
     func reopenSession() { self.submit(.reopenSession) }
@@ -352,7 +357,7 @@ package final class APILoopNodeClient {
         case .event(let event, let time): self.recordEvent(event, at: time)
         case .disconnected(let host, let now): self.cache.disconnections[host] = now
         case .members(let members): self.cache.members = members
-        case .sessionReleased: self.releaseHandler.take()?()
+        case .sessionReleased: for body in exchange(&self.releaseHandlers, with: []) { body() }
         case .readZone(let name): self.readZone(name)
         default: break
         }

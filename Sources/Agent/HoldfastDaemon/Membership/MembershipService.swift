@@ -30,6 +30,8 @@ final class MembershipService {
     ///
     /// The confirmations that allow a rotation say nothing about a second one behind it.
     var isStoringKey = false
+    /// The clients of each `leave` in progress, by the name of the cluster that it destroys.
+    private var leaveReplies: [String?: [ReplyHandler<MembershipDocument>]] = [:]
 
     /// How long a response waits for an automatic follow-up, such as a new session or a voter
     /// change.
@@ -361,7 +363,22 @@ final class MembershipService {
 
     // MARK: Leaving
 
+    /// Leaves or destroys the cluster.
+    ///
+    /// A repeated request shares the result of the one in progress. Otherwise, one could undrain
+    /// this host while the other removes it.
     func leave(
+        destroying cluster: String?, _ completion: @escaping ReplyHandler<MembershipDocument>
+    ) {
+        let isFirst = self.leaveReplies[cluster] == nil
+        self.leaveReplies[cluster, default: []].append(completion)
+        guard isFirst else { return self.node.repeatPendingRelease() }
+        self.beginLeaving(destroying: cluster) { result in
+            for reply in self.leaveReplies.removeValue(forKey: cluster) ?? [] { reply(result) }
+        }
+    }
+
+    private func beginLeaving(
         destroying cluster: String?, _ completion: @escaping ReplyHandler<MembershipDocument>
     ) {
         self.node.refresh {
@@ -478,7 +495,8 @@ final class MembershipService {
                 // An interrupted attempt has removed this host, which has only now learned that.
                 return self.node.refresh {
                     self.isRemoved
-                        ? self.leave(destroying: nil, completion) : completion(.failure(failure))
+                        ? self.beginLeaving(destroying: nil, completion)
+                        : completion(.failure(failure))
                 }
             }
             self.node.stop(self.localRuns)

@@ -10,6 +10,22 @@ import Testing
 extension EndToEndTests {
     @Suite("Joining and leaving")
     struct MembershipTests {
+        @Test("Simultaneous leave commands on one host all get the result", .timeLimit(.minutes(3)))
+        func simultaneousLeaves() throws {
+            try Cluster.runFormed(Cluster.Options(size: 4)) { cluster in
+                // The commands overlap while the job stops.
+                try cluster.apply(
+                    "  web: {shell: 'trap \"\" TERM; echo set; sleep 1000', stop: {grace: 8s}}\n")
+                let holder = try cluster[cluster.waitUntilRunning("web").host ?? ""]
+                try cluster.retryUntilSuccess("holdfast logs web | grep -w set")
+                try cluster.expectCommand(
+                    """
+                    for i in 1 2 3 4; do { holdfast leave 2>&1 && echo succeeded; } & done |
+                        awk '{ print } /succeeded/ { count++ } END { exit count != 4 }'
+                    """, at: holder)
+            }
+        }
+
         @Test(
             "A leaving host hands over its job and its vote, and can join again (M11)",
             .timeLimit(.minutes(3)))
