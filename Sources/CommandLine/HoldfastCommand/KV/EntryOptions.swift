@@ -84,6 +84,7 @@ struct KVNoQuorumOptions: ParsableArguments {
         guard self.noQuorum == .retry else { return try attempt(.timeout, timeout) }
         return try TerminalWaitNotice.during("a quorum to \(verb) \(entry)") {
             var wait = min(timeout ?? Self.attemptTimeout, Self.attemptTimeout)
+            var hasWarned = false
             while true {
                 do {
                     return try attempt(.quorumWait, wait)
@@ -91,6 +92,12 @@ struct KVNoQuorumOptions: ParsableArguments {
                     let remaining = CommandDeadline.remaining
                     guard error.status == 503, remaining ?? Self.attemptTimeout > Self.retryDelay
                     else { throw error }
+                    // A quorum does not help against a full disk, so the user must learn the cause.
+                    if !hasWarned, !error.isOutage || error.exitStatus != .unavailable {
+                        hasWarned = true
+                        Output.error(TerminalSanitizer.sanitize("warning: \(error.why); retrying"))
+                        Output.error(TerminalSanitizer.sanitize("hint: \(error.next)"))
+                    }
                     usleep(UInt32(Self.retryDelay.wholeNanoseconds / 1000))
                     wait = min(
                         remaining.map { $0 - Self.retryDelay } ?? Self.attemptTimeout,

@@ -288,6 +288,9 @@ extension EndToEndTests {
                 }
                 try cluster.retryUntilSuccess(
                     "holdfast kv put --replace a b; test $? = 75", at: last)
+                try cluster.expectCommand(
+                    "holdfast kv put c d --no-quorum retry --timeout 5s 2>&1 | grep '; retrying'",
+                    at: last, prints: "unmounted")
                 try cluster.expectCommand("holdfast lock l -- true", status: 75, prints: "backup")
                 try cluster.expectCommand("holdfast rekey", status: 74, prints: "is mounted")
                 try Self.run("holdfast backup backup", on: first, cluster)
