@@ -22,6 +22,10 @@ extension Node {
             orWithHeartbeatEvery: self.settings.lease.heartbeatInterval)
         self.observeDownVoters()
         self.appointReplicaIfNeeded()
+        // M11: an activation is reported only once, but a renewed lease also proves it.
+        if let leaving = self.members.first(where: { $0.isLeaving }), self.isMajorityActive {
+            self.updateMembers(leaving.host)
+        }
         let activeTime = self.trackLeaseDuration()
         if let next = self.voterChange.next, self.isMajorityActive,
             next.version <= self.configuration?.version ?? 0

@@ -252,6 +252,27 @@ struct MembershipTests {
         #expect(runsAgain)
     }
 
+    @Test("M11: A removed voter is released even if every report of the activation is lost")
+    func removedVoterIsReleasedWithoutReports() throws {
+        let remaining = [self.b, self.c]
+        var cluster = try self.bootstrap([self.a] + remaining)
+        for host in remaining { self.join(host, &cluster, through: self.a) }
+        self.expectVoters([self.a] + remaining, &cluster)
+        cluster.run(for: .seconds(4))
+        // No record changes after the reconfiguration, because the session is already closed.
+        cluster.terminateGuard(self.a)
+        cluster.run(for: .seconds(1))
+        cluster.shouldDeliver = { envelope, _, _ in
+            if case .activated = envelope.messages[0] { false } else { true }
+        }
+        _ = cluster.perform(.remove(self.a), at: self.b)
+        cluster.run(for: .seconds(10))
+        for host in remaining {
+            #expect(self.voters(cluster, at: host) == [self.b])
+            #expect(cluster.hosts[host]?.node?.value.hosts == remaining)
+        }
+    }
+
     @Test("M4: A configuration from a permanently removed host is ignored")
     func ignoresConfigurationFromRemovedHost() throws {
         let names = [self.a, self.b, self.c, self.d]

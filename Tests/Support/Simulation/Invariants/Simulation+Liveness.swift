@@ -78,6 +78,24 @@ extension Simulation {
         where self.isInCluster(host) && (host.node == nil || host.guardProcess == nil) {
             self.checker.fail(.liveness, "\(host.name) did not come back")
         }
+        if self.hasQuorum { self.requireReleasedVoters() }
+    }
+
+    /// Requires that no member keeps a removed voter whose successors are active (M11).
+    ///
+    /// That voter may be waiting for a rejection before it discards its data.
+    private mutating func requireReleasedVoters() {
+        for host in self.originalHosts where self.isInCluster(host) {
+            guard let leaving = host.node?.value.members.filter({ $0.isLeaving }), !leaving.isEmpty,
+                let health = host.node?.value.health(at: host.clock.read(at: self.now)),
+                health.isMajorityActive,
+                let configuration = health.status.configuration
+            else { continue }
+            let needed = (configuration.voters + (configuration.origin?.lost ?? [])).map(\.host)
+            for member in leaving where !needed.contains(member.host) {
+                self.fail("\(host.name) has not released the removed voter \(member.host)")
+            }
+        }
     }
 
     /// Sends a read of every key, and a request to learn all records, to every member.
