@@ -77,7 +77,7 @@ extension Node {
             let index = rebalance.pending.suffix(self.settings.stepLimit).lastIndex {
                 $0.key.template.map(pools.contains) != true
             }
-            guard let index else { break }
+            guard let index, !self.awaits(rebalance.pending[index].to, &rebalance) else { break }
             let plan = rebalance.pending.remove(at: index)
             rebalance.inFlight[plan.key] = self.startMigration(plan)
         }
@@ -86,6 +86,21 @@ extension Node {
             .balanced, host: self.settings.host,
             "\(rebalance.movedCount) \(rebalance.movedCount == 1 ? "service" : "services") moved")
         return false
+    }
+
+    /// Returns whether the next move waits for its destination to respond.
+    ///
+    /// A host that has just returned has a lease before it has answered this host's next heartbeat.
+    private func awaits(_ host: HostName, _ rebalance: inout Rebalance) -> Bool {
+        guard !self.isUp(host) else {
+            rebalance.destinationDeadlines[host] = nil
+            return false
+        }
+        let deadline =
+            rebalance.destinationDeadlines[host]
+            ?? self.outbox.deadline(after: self.livenessTimeout)
+        rebalance.destinationDeadlines[host] = deadline
+        return !self.outbox.hasExpired(deadline)
     }
 
     /// Starts a planned move, unless the service or the destination has changed since the plan was

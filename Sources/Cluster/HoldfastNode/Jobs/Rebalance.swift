@@ -30,6 +30,8 @@ struct Rebalance: Sendable {
     /// The moves that have not started, in reverse order.
     var pending: [ServiceRebalancePlan.Move] = []
     var inFlight: [Key: Migration] = [:]
+    /// For each destination that is not up, the monotonic time in nanoseconds until which moves wait.
+    var destinationDeadlines: [HostName: Int64] = [:]
     var movedCount = 0
 
     init(request: RequestID, isDryRun: Bool, among candidates: [PlacementOrder.Candidate]) {

@@ -514,6 +514,24 @@ struct DrainTests {
         #expect(keys.allSatisfy { cluster.runners(of: $0) == [a] })
     }
 
+    @Test(
+        "C9: A rebalance waits briefly for a host that has a lease but has not responded",
+        arguments: [true, false])
+    func rebalanceAwaitsDestination(responds: Bool) throws {
+        var (cluster, keys) = try Self.unbalancedCluster()
+        let (a, b, c) = (name("a"), name("b"), name("c"))
+        Self.drain(c, HostRecord.Drain(until: nil), &cluster)
+        cluster.shouldDeliver = { _, from, to in from != b || to != a }
+        cluster.run(for: .seconds(5))
+        _ = cluster.perform(.rebalance(isDryRun: false), at: a)
+        cluster.run(for: .milliseconds(200))
+        if responds { cluster.heal() }
+        let isOver = cluster.run(
+            until: { !Self.events(.balanced, $0).isEmpty }, within: .seconds(responds ? 60 : 5))
+        #expect(isOver)
+        #expect(keys.count { cluster.runners(of: $0) == [b] } == (responds ? 6 : 0))
+    }
+
     @Test("C9: Planned moves do not time out while there is no quorum")
     func rebalanceSurvivesQuorumLoss() throws {
         var (cluster, keys) = try Self.unbalancedCluster()
