@@ -180,11 +180,6 @@ package final class APILoopNodeClient {
         self.submit(.releaseSession)
     }
 
-    /// Ends the wait of `releaseSession` if the session has stopped serving but cannot be released.
-    func repeatPendingRelease() {
-        if !self.releaseHandlers.isEmpty { self.submit(.releaseSession) }
-    }
-
     func reopenSession() { self.submit(.reopenSession) }
 
     /// Fetches the node's current health, and calls `body` once `cache` reflects the node's current

@@ -211,14 +211,27 @@ package final class NodeDriver {
 
     /// Stops all processes under the guard and releases this host's session.
     ///
-    /// The node acts as if the guard were shutting down, so it opens no new session.
-    private func releaseSession() {
-        guard case .serving(let epoch, _) = self.node.status(at: Self.now()).session else {
-            return self.notify(.sessionReleased)
+    /// The node acts as if the guard were shutting down, so it opens no new session. The steps are
+    /// repeated, because a session may be half open, and the guard may disconnect.
+    private func releaseSession(since start: NIODeadline) {
+        guard self.isReleasingSession, !self.isStopped else { return }
+        switch self.node.status(at: Self.now()).session {
+        // A guard that is only reconnecting still has its session.
+        case .noGuard where self.loop.now < start + .seconds(2): break
+        case .forming, .noGuard: return self.finishRelease()
+        case .ending where !self.node.isReleasing: return self.finishRelease()
+        case .opening, .ending: self.step(.guardReported(.shuttingDown))
+        case .serving(let epoch, _):
+            self.step(.guardReported(.shuttingDown))
+            self.guardChannel?.send(.retire(epoch: epoch))
         }
-        self.isReleasingSession = true
-        self.step(.guardReported(.shuttingDown))
-        self.guardChannel?.send(.retire(epoch: epoch))
+        self.loop.assumeIsolated().scheduleTask(in: .milliseconds(200)) {
+            self.releaseSession(since: start)
+        }
+    }
+
+    private func finishRelease() {
+        if exchange(&self.isReleasingSession, with: false) { self.notify(.sessionReleased) }
     }
 
     /// Logs a warning if a step of the lease loop was late, because that delays lease renewal.
@@ -290,7 +303,9 @@ package final class NodeDriver {
         case .dataProbeStalled(let isStalled):
             guard exchange(&self.isProbeStalled, with: isStalled) != isStalled else { return }
             if !self.isDiskStalled { self.step(.diskStalled(isStalled)) }
-        case .releaseSession: self.releaseSession()
+        case .releaseSession:
+            guard !exchange(&self.isReleasingSession, with: true) else { return }
+            self.releaseSession(since: self.loop.now)
         case .reopenSession: self.guardChannel?.reconnect()
         case .refresh(let id, let detail):
             self.notify(.health(self.health(detail, Self.now())))
@@ -416,8 +431,7 @@ package final class NodeDriver {
         case .lock(let id, let update): self.notify(.lock(id, update))
         case .readyToExit:
             self.logger.notice("released this host's lease")
-            if self.isReleasingSession { self.notify(.sessionReleased) }
-            self.isReleasingSession = false
+            self.finishRelease()
         case .halt(let failure): self.onHalt?(failure)
         case .invariantViolated(let violation):
             self.logger.error("invariant violated", metadata: ["rule": "\(violation.rule)"])

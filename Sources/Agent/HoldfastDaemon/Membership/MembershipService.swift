@@ -372,7 +372,7 @@ final class MembershipService {
     ) {
         let isFirst = self.leaveReplies[cluster] == nil
         self.leaveReplies[cluster, default: []].append(completion)
-        guard isFirst else { return self.node.repeatPendingRelease() }
+        guard isFirst else { return }
         self.beginLeaving(destroying: cluster) { result in
             for reply in self.leaveReplies.removeValue(forKey: cluster) ?? [] { reply(result) }
         }

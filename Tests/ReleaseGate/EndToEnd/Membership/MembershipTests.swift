@@ -10,6 +10,23 @@ import Testing
 extension EndToEndTests {
     @Suite("Joining and leaving")
     struct MembershipTests {
+        @Test("A host that leaves while it acquires a lease can start another cluster")
+        func leaveWhileOpeningSession() throws {
+            try Cluster.runFormed(Cluster.Options(size: 1)) { cluster in
+                let host = cluster.hosts[0]
+                host.kill()
+                try host.start()
+                try cluster.retryUntilSuccess("holdfast events | grep 'previous lease'")
+                // The stopped guard cannot confirm the next lease.
+                let guardID = try #require(host.guardProcess).processID
+                try cluster.expectCommand("kill -STOP \(guardID)")
+                try cluster.retryUntilSuccess("holdfast events | grep 'lease 2 acquired'")
+                try cluster.expectCommand(
+                    "(sleep 1; kill -CONT \(guardID)) & holdfast leave --destroy test && wait")
+                try cluster.expectCommand("holdfast init next && holdfast run web -- sleep 1000")
+            }
+        }
+
         @Test("Simultaneous leave commands on one host all get the result", .timeLimit(.minutes(3)))
         func simultaneousLeaves() throws {
             try Cluster.runFormed(Cluster.Options(size: 4)) { cluster in
