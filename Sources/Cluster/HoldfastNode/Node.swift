@@ -480,7 +480,7 @@ package struct Node: ~Copyable, Sendable {
 
     var now: EventTime { self.outbox.now }
 
-    var configuration: ClusterConfiguration? { self.membership.configuration }
+    package var configuration: ClusterConfiguration? { self.membership.configuration }
 
     mutating func sendToVoters(_ message: PeerMessage) {
         self.outbox.send(message, toVotersOf: self.configuration)

@@ -71,7 +71,7 @@ package struct Acceptor: Hashable, Sendable {
     /// An upper bound on all promised ballot counters.
     ///
     /// The bound is on disk once `ceilingWrite` is durable.
-    private(set) var ceiling: UInt64
+    package private(set) var ceiling: UInt64
     /// The highest ballot counter that this acceptor has accepted.
     ///
     /// It can exceed the ceiling, because a proposer may have obtained its promises from other
@@ -254,7 +254,12 @@ package struct Acceptor: Hashable, Sendable {
 
     /// Returns the highest ballot counter that counts as promised for `register`.
     package func promisedCounter(of register: RegisterID) -> UInt64 {
-        self.promise(of: self.slots[register] ?? Slot())?.counter ?? 0
+        self.promise(of: register)?.counter ?? 0
+    }
+
+    /// Returns the highest ballot that counts as promised for `register`.
+    package func promise(of register: RegisterID) -> Ballot? {
+        self.promise(of: self.slots[register] ?? Slot())
     }
 
     /// Returns the highest ballot that counts as promised for a register's slot.

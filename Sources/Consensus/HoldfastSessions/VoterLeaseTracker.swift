@@ -223,6 +223,9 @@ package struct VoterLeaseTracker: Hashable, Sendable {
         }.min()
     }
 
+    /// Returns the session record by which this voter judges the heartbeats of `host`.
+    package func record(of host: HostName) -> SessionRecord? { self.entries[host]?.record }
+
     /// Returns the time at which this voter last restarted the lease timer of `host`, for display.
     package func lastHeard(_ host: HostName) -> ClockReading? {
         self.entries[host]?.timer?.startedAt

@@ -88,7 +88,7 @@ package struct GuardStateMachine: Hashable, Sendable {
     var retiredThrough: Epoch = 0
     /// The epoch that becomes retired as soon as no run remains.
     var retiring: Epoch?
-    var tokens = TokenHighWaterMarks()
+    var tokens: TokenHighWaterMarks
     /// The runs and attachments, indexed by slot.
     ///
     /// A run keeps its slot, so the event loop can index its descriptors in the same way.
@@ -112,8 +112,10 @@ package struct GuardStateMachine: Hashable, Sendable {
     /// (S11).
     var isVMClone = false
 
-    package init(_ settings: Settings) {
+    /// Creates a guard that remembers the tokens of at most `rememberedKeyCount` keys individually.
+    package init(_ settings: Settings, rememberedKeyCount: Int = Limits.rememberedKeyCount) {
         self.settings = settings
+        self.tokens = TokenHighWaterMarks(limit: rememberedKeyCount)
     }
 
     /// The number of runs and attachments that the lease deadline applies to.
@@ -132,6 +134,17 @@ package struct GuardStateMachine: Hashable, Sendable {
         guard let served = self.served else { return false }
         return !served.lease.isValid
     }
+
+    /// The served session and its hard deadline, or `nil` if its lease is not valid.
+    package var validLease: (session: GuardSession, deadline: ClockReading)? {
+        guard let served = self.served, case .valid(let deadlines, _) = served.lease else {
+            return nil
+        }
+        return (served.session, deadlines.hard)
+    }
+
+    /// Returns whether the guard would refuse to launch this token (G5).
+    package func isUsed(_ name: RunID) -> Bool { self.tokens.isUsed(name) }
 
     /// Handles an event.
     ///

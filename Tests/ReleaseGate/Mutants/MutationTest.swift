@@ -89,12 +89,17 @@ struct MutationTest: Sendable {
     /// This control run must find no violation.
     func runControl(_ seed: UInt64) -> Violation? { self.trial(seed) }
 
+    /// Runs the trial with the mutant enabled.
+    ///
+    /// Most tests show the harm that the mutant does, which a check of the state would forestall.
     private func runWithMutant(_ seed: UInt64) -> Violation? {
-        #if MUTANTS
-            HoldfastCore.Mutant.$active.withValue(self.mutant.rawValue) { self.trial(seed) }
-        #else
-            self.trial(seed)
-        #endif
+        Simulation.$checksState.withValue(self.expectedInvariants.contains(where: \.concernsState)) {
+            #if MUTANTS
+                HoldfastCore.Mutant.$active.withValue(self.mutant.rawValue) { self.trial(seed) }
+            #else
+                self.trial(seed)
+            #endif
+        }
     }
 
     /// All mutation tests, in the order of the protocol rules.

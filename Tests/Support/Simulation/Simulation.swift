@@ -52,6 +52,8 @@ package struct Simulation: Sendable {
     var hosts: [SimulatedHost] = []
     var store = SimulatedStore()
     var checker: InvariantChecker
+    /// Whether the state is checked after every step, which would take too long in a large cluster.
+    let observesState: Bool
     var responseChecker = ResponseChecker()
     package internal(set) var jobHistory = JobRequestHistory()
     package internal(set) var entryHistory = EntryHistory()
@@ -93,6 +95,7 @@ package struct Simulation: Sendable {
     /// Creates the hosts, and runs without faults until the initial members have formed a cluster.
     package init(_ settings: SimulationSettings) {
         self.settings = settings
+        self.observesState = Self.checksState && settings.hostCount + settings.keyCount <= 50
         self.plan = .faultFree
         self.trace = SimulationTrace(recordsLines: settings.recordsTrace)
         self.random = SeededRandom(seed: settings.seed)

@@ -82,6 +82,8 @@ package struct SimulationSettings: Sendable {
     package var stepLimit = 64
     /// The maximum number of idle registers for which a node keeps state.
     package var idleLimit = 4096
+    /// The maximum number of keys whose tokens a guard remembers individually.
+    package var rememberedKeyCount = Limits.rememberedKeyCount
     /// The number of tombstones at which nodes start a garbage collection.
     ///
     /// No simulation reaches the default.
@@ -140,6 +142,7 @@ package struct SimulationSettings: Sendable {
         var steps = SeededRandom(seed: seed ^ 0x57E9_5)
         settings.stepLimit = steps.pick([1, 2, 3, 64])
         settings.idleLimit = steps.pick([0, 1, 4, 4096])
+        if steps.chance(0.25) { settings.rememberedKeyCount = 2 }
         var links = SeededRandom(seed: seed ^ 0xD157_A2CE)
         if links.chance(0.2) {
             settings.plan.distance = min(.milliseconds(150), leaseDuration / 20)

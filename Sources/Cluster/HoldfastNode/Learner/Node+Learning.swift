@@ -40,6 +40,7 @@ extension Node {
         _ register: RegisterID, _ accepted: Accepted, since moment: ClockReading? = nil
     ) {
         self.visitCount += 1
+        self.outbox.record(.learned(register, accepted.ballot))
         // The learner and the acceptor share one copy of the name and of the bytes.
         let row = self.acceptor.row(of: register)
         let local = row?.accepted

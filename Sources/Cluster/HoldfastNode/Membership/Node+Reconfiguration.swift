@@ -109,6 +109,7 @@ extension Node {
     /// Responses to requests from the previous version no longer count (M7).
     mutating func didSeal() {
         guard let configuration = self.configuration else { return }
+        self.outbox.record(.sealed)
         self.outbox.logEvent(
             .votersChanged, host: self.settings.host, self.describeVoters(of: configuration))
         self.useLeaseDuration(of: configuration)

@@ -181,6 +181,7 @@ extension Node {
             if self.session.isDiskStalled || self.externalStore.isStalled { return }
         default: break
         }
+        self.outbox.record(.received(message, from: host))
         switch message {
         case .prepare(let attempt, let register, let ballot):
             if host != self.settings.host { self.recordRivalBallot(for: register, by: host) }

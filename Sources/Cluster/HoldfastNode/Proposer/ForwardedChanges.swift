@@ -137,6 +137,10 @@ struct ForwardedChanges: Sendable {
     /// The IDs of the forwarded changes that await a response, oldest first.
     var attempts: [UInt64] { self.forwards.keys.sorted() }
 
+    var changes: [(register: RegisterID, change: PendingChange)] {
+        self.forwards.values.map { ($0.register, $0.change) }
+    }
+
     /// Returns the forwarded change with the given ID, if it awaits a response.
     subscript(attempt: UInt64) -> Forward? { self.forwards[attempt] }
 

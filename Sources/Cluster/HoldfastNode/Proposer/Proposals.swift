@@ -510,6 +510,7 @@ struct Proposals: Sendable {
         let proposal = attempt.proposer.propose(draft.value)
         attempt.proposal = proposal
         self[index].recordProposal(of: attempt, basedOn: found)
+        outbox.record(.selected(found?.ballot))
         outbox.sendToQuorum(
             .accept(attempt: attempt.id, register, proposal, promiseNext: true),
             attempt: attempt.id, of: register,

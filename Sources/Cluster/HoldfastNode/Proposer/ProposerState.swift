@@ -119,13 +119,13 @@ package struct PendingChange: Equatable, Sendable {
         case unknown
     }
 
-    let id: UInt64
-    let change: RegisterChange
+    package let id: UInt64
+    package let change: RegisterChange
     let origin: ProposalOrigin
     /// The monotonic time at which the change times out.
     let deadlineNanoseconds: Int64
     /// The first ballot under which the change may have been proposed (P9 °).
-    var firstProposed: Ballot?
+    package internal(set) var firstProposed: Ballot?
     /// The record's last request at the time that the change was first proposed.
     var marker: LastRequestMarker?
     /// The counter that a ballot must exceed to carry the change.
@@ -137,7 +137,7 @@ package struct PendingChange: Equatable, Sendable {
     var wasForwarded = false
     /// Whether a record that included the change may have been deleted and garbage collected since
     /// it was proposed (M7 °).
-    var mayBeCollected = false
+    package internal(set) var mayBeCollected = false
     /// The unfinished ballots of a change that is not idempotent, oldest first (P9 °).
     var proposals: [Proposal] = []
 

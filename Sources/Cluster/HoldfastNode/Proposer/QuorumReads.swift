@@ -25,6 +25,8 @@ struct QuorumReads: Sendable {
 
     private var reads: [UInt64: Read] = [:]
 
+    var ids: [UInt64] { Array(self.reads.keys) }
+
     mutating func start(
         _ register: RegisterID, for origin: ProposalOrigin, cached: Ballot?,
         within timeout: Duration, isContended: Bool, _ view: NodeStateView, _ outbox: inout Outbox

@@ -159,6 +159,7 @@ extension Outbox {
         _ message: PeerMessage, attempt: UInt64, of register: RegisterID, isContended: Bool,
         _ view: NodeStateView
     ) {
+        self.record(.requested(message))
         guard register.isKeyOrEntry,
             let (voters, delay) = self.thriftyRequests.start(
                 message, attempt: attempt, isContended: isContended, view, at: self.now.clocks)

@@ -31,6 +31,8 @@ package struct Outbox: Sendable {
     var brokenLinks: [HostName: BrokenLink] = [:]
     var thriftyRequests: ThriftyRequests
     private var effects: [NodeEffect] = []
+    /// The actions that a simulator has yet to check, or `nil` if none observes this node.
+    var actions: [ConsensusAction]?
     private(set) var messages: [Message] = []
     /// The messages from this host to itself, which are delivered within the step that sent them.
     private var loopback: [PeerMessage] = []
@@ -61,6 +63,10 @@ package struct Outbox: Sendable {
     // MARK: Effects and messages
 
     mutating func add(_ effect: NodeEffect) { self.effects.append(effect) }
+
+    mutating func record(_ action: @autoclosure () -> ConsensusAction) {
+        self.actions?.append(action())
+    }
 
     /// Reports a broken rule of supervision, if there is one.
     mutating func report(_ violation: InvariantViolation?) {

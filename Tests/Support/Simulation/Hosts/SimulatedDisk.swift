@@ -37,6 +37,15 @@ struct SimulatedDisk: Sendable {
         self.durable = state
     }
 
+    /// The state once all pending writes are durable.
+    var eventual: DurableAcceptorState {
+        var state = self.durable
+        for batch in self.syncing + self.waiting {
+            state.apply(batch.writes, commitNumber: batch.number)
+        }
+        return state
+    }
+
     var isSyncing: Bool { !self.syncing.isEmpty }
 
     mutating func add(_ batch: Batch) { self.waiting.append(batch) }

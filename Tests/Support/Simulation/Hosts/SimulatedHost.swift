@@ -28,6 +28,9 @@ struct SimulatedHost: Sendable {
     var wakesAt: VirtualTime?
     var isStallReported = false
     var watcher = SimulatedWatcher()
+    var voterObserver = VoterObserver()
+    var proposerObserver = ProposerObserver()
+    var guardObserver = GuardObserver()
 
     /// The guard's state machine, or `nil` if the guard is not running.
     var guardProcess: GuardStateMachine?

@@ -37,6 +37,9 @@ extension Simulation {
             Node(
                 settings: settings, durable: durable, randomness: randomness,
                 now: now))
+        self.hosts[host].voterObserver.didStartAgent(with: durable.acceptor)
+        self.hosts[host].proposerObserver = ProposerObserver()
+        self.checkState(after: nil, [], on: host)
         self.startControllers(host, at: now)
         self.log(host, "agent", "starts")
         self.deliverToAgent(host, .started)
@@ -121,6 +124,7 @@ extension Simulation {
         var effective = self.substituteIfCloned(event, host)
         if self.isOlder(host) { effective = self.laterRelease?.extend(effective) ?? effective }
         let effects = self.hosts[host].node?.value.step(effective, at: now) ?? []
+        self.checkState(after: effective, effects, on: host)
         let incarnation = self.hosts[host].agentIncarnation
         self.hosts[host].isExecutingEffects = true
         for effect in effects where self.hosts[host].agentIncarnation == incarnation {
@@ -154,9 +158,9 @@ extension Simulation {
 
     private mutating func endTurn(_ host: Int) {
         let now = self.hosts[host].clock.read(at: self.now)
-        for effect in self.hosts[host].node?.value.endTurn(at: now) ?? [] {
-            self.execute(effect, host)
-        }
+        let effects = self.hosts[host].node?.value.endTurn(at: now) ?? []
+        self.checkState(after: nil, effects, on: host)
+        for effect in effects { self.execute(effect, host) }
     }
 
     mutating func scheduleWake(_ host: Int, _ now: EventTime, notBefore delay: Duration = .zero) {

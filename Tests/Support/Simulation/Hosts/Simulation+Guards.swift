@@ -13,7 +13,9 @@ extension Simulation {
         self.hosts[host].guardIncarnation += 1
         self.hosts[host].guardProcess = GuardStateMachine(
             GuardStateMachine.Settings(
-                incarnation: self.random.next(), containment: .cgroup, allowedUsers: .any))
+                incarnation: self.random.next(), containment: .cgroup, allowedUsers: .any),
+            rememberedKeyCount: self.settings.rememberedKeyCount)
+        self.hosts[host].guardObserver = GuardObserver()
         self.hosts[host].slots = [:]
         self.hosts[host].attachedPIDs = [:]
         self.hosts[host].guardDisruptionMarker = self.hosts[host].disruptionMarker
@@ -268,6 +270,7 @@ extension Simulation {
         case .request(let request, let connection):
             // The guard obeys only the connection of the newest agent (S11).
             guard self.hosts[host].guardConnection == connection else { return }
+            if case .renew = request { self.reloadGuard(on: host) }
             self.step(host, .request(request))
         case .event(let event): self.step(host, event)
         }
@@ -278,6 +281,7 @@ extension Simulation {
         let incarnation = self.hosts[host].guardIncarnation
         let now = self.hosts[host].clock.read(at: self.now).clocks
         let effects = self.hosts[host].guardProcess?.receive(event, at: now) ?? []
+        self.checkGuard(after: event, effects, on: host)
         for effect in effects where self.hosts[host].guardIncarnation == incarnation {
             self.execute(effect, host)
         }
@@ -311,6 +315,7 @@ extension Simulation {
                 let effects = self.hosts[host].guardProcess?.receive(.halted(slot: slot), at: now)
                 for effect in effects ?? [] { self.execute(effect, host) }
             }
+            self.checkKernelTimer(on: host)
             self.scheduleGuard(host, now)
             self.updateAddresses(host)
         }

@@ -37,6 +37,10 @@ extension Simulation {
         for message in envelope.messages {
             self.checker.checkMessage(message, by: from, to: to, sender)
             self.checkSilence(message, of: from)
+            if self.observesState, let (register, ballot) = self.checker.promise(in: message, to: to)
+            {
+                self.hosts[from].voterObserver.didSendPromise(ballot, for: register)
+            }
             if self.hasExternalStore { self.checkRenewal(message, by: from, to: name) }
             if case .nack(_, .some) = message { self.statistics.conflicts += 1 }
         }

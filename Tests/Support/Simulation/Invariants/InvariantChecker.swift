@@ -79,6 +79,8 @@ struct InvariantChecker: Sendable {
     var entries = EntryCheckerState()
     var membership = MembershipCheckerState()
     var recovery = RecoveryCheckerState()
+    /// The registers with which each voter of a version has activated it.
+    var activatedRegisters: [ClusterVersion: [Set<RegisterID>]] = [:]
 
     init(names: [HostName]) {
         self.names = names
@@ -458,6 +460,19 @@ struct InvariantChecker: Sendable {
             request.isAmbiguous = true
         }
         self.peerRequests[attempt] = request
+    }
+
+    /// Returns the ballot that a reply promises, if it promises one.
+    func promise(in reply: PeerMessage, to requester: Int) -> (RegisterID, Ballot)? {
+        let number: UInt64
+        switch reply {
+        case .promise(let attempt, _, _), .accepted(let attempt): number = attempt
+        default: return nil
+        }
+        let id = PeerRequestID(sender: self.names[requester], number: number)
+        guard let request = self.peerRequests[id], let ballot = request.ballot else { return nil }
+        if case .accepted = reply { return (request.register, request.next ?? ballot) }
+        return (request.register, ballot)
     }
 
     /// Checks that the state that a reply reflects is durable (I5).

@@ -76,11 +76,9 @@ package struct RegisterHistory: Sendable {
     /// Voters may collect a tombstone (X1).
     func wasTombstone(_ register: RegisterID, since ballot: Ballot?) -> Bool {
         for version in self.versions.reversed() {
-            let isEmpty =
-                register.isEntry
-                ? (try? EntryRecord(bytes: version.value))?.isEmpty
-                : (try? KeyRecord(bytes: version.value))?.isEmpty
-            if isEmpty == true { return true }
+            if Accepted(ballot: version.ballot, value: version.value).isTombstone(of: register) {
+                return true
+            }
             if let ballot, version.ballot <= ballot { return false }
         }
         return false

@@ -80,6 +80,36 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         case addressIsExclusive = "I46"
         /// A link fault below half the lease ends no run, and a long one costs no more than a lost host.
         case linkFaultIsHarmless = "I47"
+        /// No promise of a voter ever decreases.
+        case promisesAreKept = "I48"
+        /// While an acceptor votes, only an accept request changes a row.
+        case rowsChangeByAccept = "I49"
+        /// The ceiling never decreases, and covers every promise that was sent.
+        case ceilingCoversPromises = "I50"
+        /// An activation covers all earlier ballots, and drops no row that is needed.
+        case activationLosesNothing = "I51"
+        /// An acceptor's memory equals its disk with the pending writes.
+        case memoryMatchesDisk = "I52"
+        /// The ballots that an agent proposes for a register increase.
+        case proposedBallotsRise = "I53"
+        /// A proposal has the promises of a majority, and derives from their highest row.
+        case proposalHasPromises = "I54"
+        /// No ballot or read outlives its configuration.
+        case sealEndsRequests = "I55"
+        /// A change that may have taken effect stays marked.
+        case proposedChangesStayMarked = "I56"
+        /// Every learned record is chosen.
+        case learnedIsChosen = "I57"
+        /// The moment from which a voter accepts the expiry of a session never moves earlier.
+        case leasesNeverShorten = "I58"
+        /// The lease tracker has the session records of the acceptor.
+        case trackerMatchesAcceptor = "I59"
+        /// Only a renewal of the served epoch postpones the hard deadline.
+        case deadlineMovesByRenewal = "I60"
+        /// While a process executes, the kernel timer is due soon after the hard deadline.
+        case kernelTimerIsDue = "I61"
+        /// A guard never forgets that a token is used.
+        case tokenMarksRise = "I62"
         /// A view allocates each sequence number once, and none that a member knows to be in use.
         case allocatedOnce = "N3"
         /// A returned sequence number is durable on all members of the view.
@@ -95,6 +125,11 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         case partitionResponds = "N9"
         /// A state machine requested a halt, or an event occurred that should be impossible.
         case defect = "defect"
+
+        /// Whether the rule concerns the state of one host, and is checked only with `Simulation.checksState`.
+        package var concernsState: Bool {
+            self.rawValue.first == "I" && (48...62).contains(Int(self.rawValue.dropFirst()) ?? 0)
+        }
     }
 
     package var rule: Rule

@@ -1,0 +1,229 @@
+import HoldfastCore
+import HoldfastNode
+import HoldfastPaxos
+import HoldfastRecords
+import HoldfastSessions
+
+/// Remembers the earlier state of one host's acceptor and lease tracker, and checks each step against it.
+///
+/// It outlives the host's agents, so a restart cannot hide what an earlier agent promised.
+struct VoterObserver: Sendable {
+    private struct Lease: Sendable {
+        let epoch: Epoch
+        /// The last moment at which the voter must reject the expiry of the epoch.
+        let end: ClockReading
+    }
+
+    /// A register that no host ever writes, which stands for all that are not stored.
+    private static let unusedRegister = RegisterID(bucket: "unused", key: "unused")
+
+    private var directory: AcceptorID?
+    private var acceptor: Acceptor?
+    private var wasVoting = false
+    /// The highest ballot that has been reported as promised for each register.
+    private var sentPromises: [RegisterID: Ballot] = [:]
+    /// The registers that this agent was asked to promise, and that may have no row.
+    private var prepared: Set<RegisterID> = []
+    private var leases: [HostName: Lease] = [:]
+    private var tracker: VoterLeaseTracker?
+
+    mutating func didStartAgent(with directory: AcceptorID) {
+        if directory != self.directory { self = Self() }
+        (self.directory, self.acceptor, self.tracker) = (directory, nil, nil)
+        (self.wasVoting, self.prepared) = (false, [])
+    }
+
+    mutating func didSendPromise(_ ballot: Ballot, for register: RegisterID) {
+        self.sentPromises[register] = max(ballot, self.sentPromises[register] ?? ballot)
+    }
+
+    mutating func check(_ step: NodeStep, of node: borrowing Node, _ checker: inout InvariantChecker)
+    {
+        let state = node.voterState
+        for case .received(.prepare(_, let register, _), _) in step.actions {
+            self.prepared.insert(register)
+        }
+        let (hasChanged, startsVoting) = (
+            state.acceptor != self.acceptor, state.mayVote && !self.wasVoting
+        )
+        if hasChanged {
+            if let before = self.acceptor {
+                self.check(state.acceptor, after: before, step, &checker)
+            }
+            Self.checkDisk(state.acceptor, step, &checker)
+        }
+        if startsVoting { self.checkSentPromises(state.acceptor, step, &checker) }
+        self.recordLeases(state.leases, step)
+        if state.mayRenewLeases, startsVoting || state.leases != self.tracker {
+            self.checkLeases(state.leases, step, &checker)
+        }
+        if state.mayVote, startsVoting || hasChanged || state.leases != self.tracker {
+            Self.checkSessions(state.leases, state.acceptor, step, &checker)
+        }
+        (self.acceptor, self.tracker, self.wasVoting) = (state.acceptor, state.leases, state.mayVote)
+    }
+
+    // MARK: The acceptor
+
+    /// Checks a change of an acceptor that votes, or that voted last (I48 to I51).
+    private func check(
+        _ now: Acceptor, after before: Acceptor, _ step: NodeStep, _ checker: inout InvariantChecker
+    ) {
+        if now.ceiling < before.ceiling {
+            checker.fail(.ceilingCoversPromises, "\(step.host) lowers its ceiling")
+        }
+        let (old, new) = (before.activeConfiguration, now.activeConfiguration)
+        var registers = now.allRegisters
+        if new.version > old.version { Self.checkActivation(now, after: before, step, &checker) }
+        guard old.version > 0, new.version > 0, before.highestCounter > 0 else { return }
+        registers += before.allRegisters.filter { now.acceptedBallot(of: $0) == nil }
+        for register in registers + self.prepared.sorted() + [Self.unusedRegister] {
+            let promise = before.promise(of: register)
+            if let promise, now.promise(of: register).map({ $0 < promise }) ?? true {
+                checker.fail(
+                    .promisesAreKept, "\(step.host) forgets its promise \(promise) for \(register)")
+            }
+            let (earlier, row) = (before.read(register).accepted, now.read(register).accepted)
+            guard new.version == old.version, row != earlier else { continue }
+            if row == nil, before.isCopy(earlier), earlier?.isTombstone(of: register) == true {
+                continue
+            }
+            guard let row, row.ballot >= promise ?? row.ballot, step.requests(row, for: register)
+            else {
+                return checker.fail(
+                    .rowsChangeByAccept,
+                    "\(step.host) changes its row of \(register) without accepting a proposal")
+            }
+        }
+    }
+
+    /// Checks that a new base covers all earlier ballots, and that no needed row is dropped (I51).
+    private static func checkActivation(
+        _ now: Acceptor, after before: Acceptor, _ step: NodeStep, _ checker: inout InvariantChecker
+    ) {
+        guard let configuration = step.configuration, !configuration.isRecovered else { return }
+        let active = now.activeConfiguration
+        let copied = now.allRegisters.filter { register in
+            now.read(register).accepted.map { !step.requests($0, for: register) } ?? false
+        }
+        let counters =
+            (before.allRegisters + [Self.unusedRegister]).map(before.promisedCounter)
+            + copied.compactMap { now.acceptedBallot(of: $0)?.counter } + [before.ceiling]
+        if let highest = counters.max(), highest > active.base {
+            checker.fail(
+                .activationLosesNothing,
+                "\(step.host) activates with base \(active.base), below counter \(highest)")
+        }
+        let version = InvariantChecker.ClusterVersion(configuration.cluster, active.version)
+        let sources = checker.activatedRegisters[version] ?? []
+        checker.activatedRegisters[version] = sources + [Set(copied)]
+        guard before.activeConfiguration.version > 0 else { return }
+        before.forEachRow { row in
+            guard now.acceptedBallot(of: row.register) == nil,
+                !sources.contains(where: { !$0.contains(row.register) }),
+                !row.accepted.isTombstone(of: row.register)
+                    || !checker.isChosen(row.register, at: row.accepted.ballot)
+            else { return }
+            checker.fail(
+                .activationLosesNothing,
+                "\(step.host) drops \(row.register) at \(row.accepted.ballot) when it activates")
+        }
+    }
+
+    /// Checks that a restart or an activation has kept every promise that was ever sent (I48, I50).
+    private func checkSentPromises(
+        _ acceptor: Acceptor, _ step: NodeStep, _ checker: inout InvariantChecker
+    ) {
+        for (register, ballot) in self.sentPromises.sorted(by: { $0.key < $1.key }) {
+            if acceptor.promise(of: register).map({ $0 < ballot }) ?? true {
+                checker.fail(
+                    .promisesAreKept,
+                    "\(step.host) votes without its promise \(ballot) for \(register)")
+            } else if ballot.counter > step.disk.durable.ceiling {
+                checker.fail(
+                    .ceilingCoversPromises, "\(step.host) votes with a ceiling below \(ballot)")
+            }
+        }
+    }
+
+    /// Checks that memory equals the disk with its pending writes, except for collected tombstones (I52).
+    private static func checkDisk(
+        _ acceptor: Acceptor, _ step: NodeStep, _ checker: inout InvariantChecker
+    ) {
+        var disk = step.disk.eventual
+        for case .write(let writes, let number) in step.effects {
+            disk.apply(writes, commitNumber: number)
+        }
+        var differing: [RegisterID] = []
+        var count = 0
+        acceptor.forEachRow { row in
+            count += 1
+            if disk.registers[row.register]?.ballot != row.accepted.ballot {
+                differing.append(row.register)
+            }
+        }
+        if count != disk.registers.count {
+            differing += disk.registers.filter {
+                acceptor.acceptedBallot(of: $0) == nil && !$1.isTombstone(of: $0)
+            }.keys
+        }
+        if let register = differing.min() {
+            checker.fail(.memoryMatchesDisk, "\(step.host) has another \(register) on its disk")
+        }
+        let active = disk.activeConfiguration ?? ActiveConfiguration(version: 1, base: 0)
+        if active != acceptor.activeConfiguration || disk.ceiling != acceptor.ceiling {
+            checker.fail(
+                .memoryMatchesDisk, "\(step.host) has another ceiling or version on its disk")
+        }
+    }
+
+    // MARK: The lease tracker
+
+    /// Records how long each heartbeat that this step acknowledges must protect its session.
+    private mutating func recordLeases(_ tracker: VoterLeaseTracker, _ step: NodeStep) {
+        for case .received(.heartbeat(let heartbeat), let host) in step.actions
+        where tracker.lastHeard(host) == step.now && self.tracker?.lastHeard(host) != step.now {
+            var end = step.now.advanced(by: heartbeat.leaseDuration - .nanoseconds(1))
+            if let lease = self.leases[host], lease.epoch == heartbeat.epoch,
+                lease.end.rawNanoseconds > end.rawNanoseconds
+            {
+                end = lease.end
+            }
+            self.leases[host] = Lease(epoch: heartbeat.epoch, end: end)
+        }
+    }
+
+    /// Checks that no session can expire earlier than it could before (I58).
+    private func checkLeases(
+        _ tracker: VoterLeaseTracker, _ step: NodeStep, _ checker: inout InvariantChecker
+    ) {
+        let shortened = self.leases.filter { host, lease in
+            !step.now.hasReached(lease.end)
+                && !tracker.refusesExpiry(of: host, epoch: lease.epoch, at: lease.end)
+                && !checker.isClosed(SessionID(host: host, epoch: lease.epoch))
+        }
+        guard let host = shortened.keys.min() else { return }
+        checker.fail(.leasesNeverShorten, "\(step.host) has shortened the lease of \(host)")
+    }
+
+    /// Checks that heartbeats are judged by the session records that the acceptor has (I59).
+    private static func checkSessions(
+        _ tracker: VoterLeaseTracker, _ acceptor: Acceptor, _ step: NodeStep,
+        _ checker: inout InvariantChecker
+    ) {
+        for host in checker.names {
+            let row = acceptor.read(.session(of: host)).accepted
+            guard tracker.record(of: host) != row.flatMap({ try? SessionRecord(bytes: $0.value) })
+            else { continue }
+            checker.fail(
+                .trackerMatchesAcceptor,
+                "the lease tracker of \(step.host) has another session of \(host) than its acceptor")
+        }
+    }
+}
+
+extension Acceptor {
+    fileprivate var allRegisters: [RegisterID] {
+        self.registers(after: nil, through: nil, limit: .max)
+    }
+}
