@@ -222,7 +222,7 @@ package struct Node: ~Copyable, Sendable {
         if durable.isCloned {
             self.cloneState = .marked
         }
-        self.acceptor = Acceptor(restoring: durable)
+        self.acceptor = Acceptor(restoring: durable, promiseLimit: settings.idleRegisterLimit)
         self.completenessMark = durable.completenessMark
         self.learner = Learner()
         self.proposals = Proposals(settings: settings)

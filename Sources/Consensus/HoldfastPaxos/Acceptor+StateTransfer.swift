@@ -25,18 +25,16 @@ extension Acceptor {
         var page = StateTransferPage(newestWrite: self.newestWrite, ceiling: self.highestCounter)
         var (scanCount, byteCount) = (0, 0)
         var lastScanned = last
-        self.slots.walk(after: last) { register, slot in
+        self.slots.rows.walk(after: last) { register, slot in
             guard scanCount < scanLimit, byteCount < byteLimit else {
                 page.last = lastScanned
                 return false
             }
             scanCount += 1
             lastScanned = register
-            guard let accepted = slot.accepted, write == 0 || slot.write > write else {
-                return true
-            }
-            byteCount += accepted.value.count + register.nameBytes
-            page.rows.append(RegisterRow(register: register, accepted: accepted))
+            guard write == 0 || slot.write > write else { return true }
+            byteCount += slot.accepted.value.count + register.nameBytes
+            page.rows.append(RegisterRow(register: register, accepted: slot.accepted))
             return true
         }
         return page
@@ -44,10 +42,8 @@ extension Acceptor {
 
     /// Calls `body` for each accepted row, in register order.
     package func forEachRow(_ body: (RegisterRow) -> Void) {
-        for (register, slot) in self.slots {
-            if let accepted = slot.accepted {
-                body(RegisterRow(register: register, accepted: accepted))
-            }
+        for (register, slot) in self.slots.rows {
+            body(RegisterRow(register: register, accepted: slot.accepted))
         }
     }
 
@@ -57,7 +53,7 @@ extension Acceptor {
         var page = StateTransferPage(newestWrite: self.newestWrite, ceiling: self.highestCounter)
         var byteCount = 0
         for register in registers {
-            guard let accepted = self.slots[register]?.accepted else { continue }
+            guard let accepted = self.slots.rows[register]?.accepted else { continue }
             byteCount += accepted.value.count + register.nameBytes
             guard byteCount <= byteLimit else { return nil }
             page.rows.append(RegisterRow(register: register, accepted: accepted))
@@ -84,22 +80,16 @@ extension Acceptor {
     ) -> (writes: [DurableAcceptorWrite], number: UInt64) {
         invariant(version > self.activeConfiguration.version, "M5: the active version increases")
         self.newestWrite += 1
-        var writes: [DurableAcceptorWrite] = []
-        for register in dropped where self.slots[register] != nil {
-            self.slots[register] = nil
-            writes.append(.dropped(register))
-        }
-        for register in collected { self.slots[register] = nil }
-        writes += self.store(rows)
+        self.slots.stopVoting()
+        _ = self.drop(collected)
+        let writes = self.drop(dropped) + self.store(rows)
         // mutant m5CeilingIsTransferred: self.highestCounter
         // mutant m5OwnCeilingCounts: ceiling
         // mutant m6BaseAboveRows: max(self.ceiling, ceiling)
         let base = min(max(self.highestCounter, ceiling), Limits.counter)
-        self.promiseAll(through: base)
-        invariant(
-            base >= min(self.highestAcceptedCounter, Limits.counter),
-            "M5, M6: the base covers every transferred row")
-        self.activeConfiguration = ActiveConfiguration(version: version, base: base)
+        self.slots.startVoting(
+            in: ActiveConfiguration(version: version, base: base), above: self.highestCounter)
+        (self.ceiling, self.ceilingWrite) = (base, self.newestWrite)
         return (
             writes + [.ceiling(base), .activeConfiguration(self.activeConfiguration)],
             self.newestWrite
@@ -116,12 +106,15 @@ extension Acceptor {
     )? {
         var newer: [RegisterRow] = []
         for row in rows {
-            let slot = self.slots[row.register] ?? Slot()
+            guard let slot = self.slots.rows[row.register] else {
+                newer.append(row)
+                continue
+            }
             let isStale = self.staleThrough.map { slot.write <= $0 } ?? false
-            if isStale, slot.accepted?.ballot == row.accepted.ballot {
+            if isStale, slot.accepted.ballot == row.accepted.ballot {
                 // The stale row turns out to be current, and it is already on disk.
-                self.slots[row.register]?.write = self.newestWrite
-            } else if isStale || slot.accepted.map({ $0.ballot < row.accepted.ballot }) ?? true {
+                self.slots.apply(.copy(slot.accepted, write: self.newestWrite), to: row.register)
+            } else if isStale || slot.accepted.ballot < row.accepted.ballot {
                 newer.append(row)
             }
         }
@@ -139,7 +132,7 @@ extension Acceptor {
     package mutating func markRowsStale() -> [DurableAcceptorWrite] {
         self.staleThrough = self.newestWrite
         self.newestWrite += 1
-        self.activeConfiguration = ActiveConfiguration(version: 0, base: 0)
+        self.slots.stopVoting()
         return [.activeConfiguration(self.activeConfiguration)]
     }
 
@@ -157,12 +150,11 @@ extension Acceptor {
         after last: RegisterID?, limit: Int
     ) -> (writes: [DurableAcceptorWrite], next: RegisterID?) {
         guard let staleThrough = self.staleThrough else { return ([], nil) }
-        let page = self.slots.keys(after: last, limit: limit)
-        let stale = page.filter { self.slots[$0].map { $0.write <= staleThrough } ?? false }
-        for register in stale { self.slots[register] = nil }
+        let page = self.slots.rows.keys(after: last, limit: limit)
+        let writes = self.drop(page.filter { self.slots.rows[$0]?.write ?? .max <= staleThrough })
         let next = page.count == limit ? page.last : nil
         if next == nil { self.staleThrough = nil }
-        return (stale.map { .dropped($0) }, next)
+        return (writes, next)
     }
 
     /// Overwrites and drops rows regardless of their ballots, for a replica or a recovery (R10, R11).
@@ -177,16 +169,12 @@ extension Acceptor {
         self.newestWrite += 1
         var writes: [DurableAcceptorWrite] = []
         if self.activeConfiguration.version > 0 {
-            self.activeConfiguration = ActiveConfiguration(version: 0, base: 0)
+            self.slots.stopVoting()
             writes.append(.activeConfiguration(self.activeConfiguration))
         }
-        for register in dropped where self.slots[register] != nil {
-            self.slots[register] = nil
-            writes.append(.dropped(register))
-        }
-        writes += self.store(rows)
+        writes += self.drop(dropped) + self.store(rows)
         guard ceiling > self.ceiling else { return writes }
-        self.promiseAll(through: ceiling)
+        (self.ceiling, self.ceilingWrite) = (ceiling, self.newestWrite)
         return writes + [.ceiling(ceiling)]
     }
 
@@ -197,9 +185,9 @@ extension Acceptor {
         after first: RegisterID?, through last: RegisterID?, limit: Int
     ) -> [RegisterID] {
         var found: [RegisterID] = []
-        self.slots.walk(after: first) { register, slot in
+        self.slots.rows.walk(after: first) { register, _ in
             if let last, register > last { return false }
-            if slot.accepted != nil { found.append(register) }
+            found.append(register)
             return found.count < limit
         }
         return found
@@ -211,23 +199,25 @@ extension Acceptor {
     ///
     /// - Returns: The writes and their write number, or `nil` if there are no rows.
     package mutating func clear() -> (writes: [DurableAcceptorWrite], number: UInt64)? {
-        guard !self.slots.isEmpty else { return nil }
-        self.slots = BucketedMap()
+        guard self.count > 0 else { return nil }
         // Rows that are copied from now on must not be mistaken for this acceptor's votes.
-        self.activeConfiguration = ActiveConfiguration(version: 0, base: 0)
+        self.slots.stopVoting()
+        _ = self.drop(self.slots.rows.keys(after: nil, limit: .max).reversed())
         self.newestWrite += 1
         return ([.cleared, .activeConfiguration(self.activeConfiguration)], self.newestWrite)
     }
 
-    /// Removes a copied row from memory when no majority stores a record for its register (X1).
-    package mutating func removeRow(_ register: RegisterID) { self.slots[register] = nil }
+    private mutating func drop(_ registers: [RegisterID]) -> [DurableAcceptorWrite] {
+        registers.compactMap { register in
+            guard self.slots.rows[register] != nil else { return nil }
+            self.slots.apply(.copy(nil, write: self.newestWrite), to: register)
+            return .dropped(register)
+        }
+    }
 
     private mutating func store(_ rows: [RegisterRow]) -> [DurableAcceptorWrite] {
         rows.map { row in
-            var slot = self.slots[row.register] ?? Slot()
-            slot.accepted = row.accepted
-            slot.write = self.newestWrite
-            self.slots[row.register] = slot
+            self.slots.apply(.copy(row.accepted, write: self.newestWrite), to: row.register)
             self.highestAcceptedCounter = max(
                 self.highestAcceptedCounter, row.accepted.ballot.counter)
             return .accepted(row.register, row.accepted)

@@ -40,49 +40,22 @@ package struct Acceptor: Hashable, Sendable {
         case mismatch
     }
 
-    /// The acceptor's state for one register.
-    struct Slot: Hashable, Sendable {
-        /// Stands for `nil` in `storedPromise`, because an optional would add a word to each slot.
-        private static var noPromise: Ballot { Ballot(counter: 0, incarnation: 0) }
-
-        private var storedPromise = Self.noPromise
-        var accepted: Accepted?
-        /// The number of the last write that stored this register's accepted value.
-        var write: UInt64 = 0
-
-        init(accepted: Accepted? = nil) { self.accepted = accepted }
-
-        var promised: Ballot? {
-            get { self.storedPromise == Self.noPromise ? nil : self.storedPromise }
-            set { self.storedPromise = newValue ?? Self.noPromise }
-        }
-
-        mutating func promise(_ ballot: Ballot) {
-            invariant(
-                ballot >= self.promised ?? ballot && ballot >= self.accepted?.ballot ?? ballot,
-                "P3: \(ballot) is not below a promised or accepted ballot")
-            self.promised = ballot
-        }
-    }
-
-    var slots = BucketedMap<RegisterID, Slot>()
-    /// The ballot through which every register counts as promised (P5 °).
-    private var minimumPromise: Ballot?
+    var slots: AcceptorSlots
     /// An upper bound on all promised ballot counters.
     ///
     /// The bound is on disk once `ceilingWrite` is durable.
-    package private(set) var ceiling: UInt64
+    package internal(set) var ceiling: UInt64
     /// The highest ballot counter that this acceptor has accepted.
     ///
     /// It can exceed the ceiling, because a proposer may have obtained its promises from other
     /// acceptors.
     var highestAcceptedCounter: UInt64
     /// The configuration version in which this acceptor votes.
-    package internal(set) var activeConfiguration: ActiveConfiguration
+    package var activeConfiguration: ActiveConfiguration { self.slots.activeConfiguration }
     /// The write number through which rows are stale, or `nil` if no row is stale (R10).
     var staleThrough: UInt64?
     private var durableCeiling: UInt64
-    private var ceilingWrite: UInt64 = 0
+    var ceilingWrite: UInt64 = 0
     /// The number of the most recently issued write.
     ///
     /// After a restart, numbering continues from the commit number on disk (D4).
@@ -91,18 +64,22 @@ package struct Acceptor: Hashable, Sendable {
     ///
     /// Every message carries it as the sender's commit number (D4).
     package private(set) var durableWrite: UInt64
-    /// The number of registers for which this acceptor has a promise or an accepted value.
-    package var count: Int { self.slots.count }
+    /// The number of registers for which this acceptor has an accepted value.
+    package var count: Int { self.slots.rows.count }
+    /// The number of promises that this acceptor keeps for other registers.
+    package var promiseCount: Int { self.slots.promiseCount }
 
     /// Restores an acceptor from its durable state after a restart.
-    package init(restoring state: DurableAcceptorState) {
+    ///
+    /// It keeps between one and two times `promiseLimit` promises for registers without a value.
+    package init(restoring state: DurableAcceptorState, promiseLimit: Int = 4096) {
         var state = state
         // M6: all ballots up to the base count as promised, whatever ceiling the disk has.
         state.ceiling = max(state.ceiling, state.activeConfiguration?.base ?? 0)
         // P5 °: any ballot with the ceiling's counter may have been promised.
         // mutant p5CeilingAtStart: nil
         // mutant p5WholeCounterAtStart: Ballot(counter: state.ceiling, incarnation: 0)
-        self.minimumPromise =
+        let minimumPromise =
             state.ceiling == 0 ? nil : Ballot(counter: state.ceiling, incarnation: .max)
         self.ceiling = state.ceiling
         self.durableCeiling = state.ceiling
@@ -111,12 +88,10 @@ package struct Acceptor: Hashable, Sendable {
         self.highestAcceptedCounter = state.registers.values.reduce(0) {
             max($0, $1.ballot.counter)
         }
-        self.activeConfiguration =
-            state.activeConfiguration ?? ActiveConfiguration(version: 1, base: 0)
-        // Insertions in ascending order move no elements.
-        for register in state.registers.keys.sorted() {
-            self.slots[register] = Slot(accepted: state.registers[register])
-        }
+        self.slots = AcceptorSlots(
+            rows: state.registers, minimumPromise: minimumPromise,
+            activeConfiguration: state.activeConfiguration
+                ?? ActiveConfiguration(version: 1, base: 0), limit: promiseLimit)
     }
 
     /// Handles a prepare request (phase 1).
@@ -124,22 +99,21 @@ package struct Acceptor: Hashable, Sendable {
     /// The acceptor promises `ballot` only if it is higher than every ballot that was promised or
     /// accepted (P3).
     package mutating func prepare(_ register: RegisterID, ballot: Ballot) -> PendingReply {
-        var slot = self.slots[register] ?? Slot()
+        let slot = self.slots.rows[register]
         // mutant p3PrepareAbovePromise: false
-        if let promised = self.promise(of: slot), ballot <= promised {
+        if let promised = self.slots.promise(of: register, slot), ballot <= promised {
             return PendingReply(reply: .nack(promised: promised), writes: [], afterWrite: 0)
         }
-        slot.promise(ballot)
-        self.slots[register] = slot
+        self.slots.apply(.promise(ballot), to: register)
         let writes = self.raiseCeiling(over: ballot.counter)
         let afterWrite = self.requiredWrite(for: slot, counter: ballot.counter)
         let durable = max(self.durableWrite, afterWrite)
-        invariant(slot.write <= durable, "P4: a promise reports only a durable record")
+        invariant(slot?.write ?? 0 <= durable, "P4: a promise reports only a durable record")
         invariant(
             ballot.counter <= (self.ceilingWrite <= durable ? self.ceiling : self.durableCeiling),
             "P5: the durable ceiling covers a promise before it is sent")
         return PendingReply(
-            reply: .promise(accepted: slot.accepted), writes: writes, afterWrite: afterWrite)
+            reply: .promise(accepted: slot?.accepted), writes: writes, afterWrite: afterWrite)
     }
 
     /// Handles an accept request (phase 2).
@@ -154,8 +128,8 @@ package struct Acceptor: Hashable, Sendable {
     package mutating func accept(
         _ register: RegisterID, _ proposal: Accepted, promiseNext: Bool
     ) -> PendingReply {
-        var slot = self.slots[register] ?? Slot()
-        if let accepted = slot.accepted, accepted.ballot == proposal.ballot {
+        let slot = self.slots.rows[register]
+        if let accepted = slot?.accepted, accepted.ballot == proposal.ballot {
             guard accepted.value == proposal.value else {
                 return PendingReply(reply: .mismatch, writes: [], afterWrite: 0)
             }
@@ -170,7 +144,7 @@ package struct Acceptor: Hashable, Sendable {
             }
         }
         // mutant p3AcceptRespectsPromise: false
-        if let promised = self.promise(of: slot), proposal.ballot < promised {
+        if let promised = self.slots.promise(of: register, slot), proposal.ballot < promised {
             return PendingReply(reply: .nack(promised: promised), writes: [], afterWrite: 0)
         }
         // mutant p6NextIsPromised: proposal.ballot
@@ -184,11 +158,9 @@ package struct Acceptor: Hashable, Sendable {
             !promiseNext || promised.counter <= self.ceiling,
             "P5, P6: the ceiling covers the promise of the next ballot")
         invariant(!self.isCopy(proposal), "M6: an accepted ballot is above the base")
-        slot.promise(proposal.ballot)
-        slot.promised = promised
-        slot.accepted = proposal
-        slot.write = self.newestWrite
-        self.slots[register] = slot
+        self.slots.apply(
+            .accept(.init(promised: promised, accepted: proposal, write: self.newestWrite)),
+            to: register)
         self.highestAcceptedCounter = max(self.highestAcceptedCounter, proposal.ballot.counter)
         return PendingReply(reply: .accepted, writes: writes, afterWrite: self.newestWrite)
     }
@@ -196,14 +168,14 @@ package struct Acceptor: Hashable, Sendable {
     /// Returns the accepted value of `register`, and the write that must be durable before the
     /// value is reported (P4, P8).
     package func read(_ register: RegisterID) -> (accepted: Accepted?, afterWrite: UInt64) {
-        let slot = self.slots[register] ?? Slot()
-        return (slot.accepted, self.requiredWrite(for: slot))
+        let slot = self.slots.rows[register]
+        return (slot?.accepted, self.requiredWrite(for: slot))
     }
 
     /// Returns the accepted row of `register`, which shares its storage with this acceptor.
     package func row(of register: RegisterID) -> RegisterRow? {
-        guard let (stored, slot) = self.slots.element(for: register) else { return nil }
-        return slot.accepted.map { RegisterRow(register: stored, accepted: $0) }
+        guard let (stored, slot) = self.slots.rows.element(for: register) else { return nil }
+        return RegisterRow(register: stored, accepted: slot.accepted)
     }
 
     /// Records that all writes through `number` are durable.
@@ -224,9 +196,9 @@ package struct Acceptor: Hashable, Sendable {
     package func registers(of bucket: String, after last: String?, limit: Int) -> [RegisterID] {
         var found: [RegisterID] = []
         // The empty key sorts before all other keys, and no register uses it.
-        self.slots.walk(after: RegisterID(bucket: bucket, key: last ?? "")) { register, slot in
+        self.slots.rows.walk(after: RegisterID(bucket: bucket, key: last ?? "")) { register, _ in
             guard register.bucket == bucket, found.count < limit else { return false }
-            if slot.accepted != nil { found.append(register) }
+            found.append(register)
             return true
         }
         return found
@@ -235,13 +207,12 @@ package struct Acceptor: Hashable, Sendable {
     /// Returns the accepted ballots of up to `limit` registers after `last`, in register order.
     package func ballots(after last: RegisterID?, limit: Int) -> BallotPage {
         var page = BallotPage()
-        self.slots.walk(after: last) { register, slot in
-            guard let accepted = slot.accepted else { return true }
+        self.slots.rows.walk(after: last) { register, slot in
             guard page.ballots.count < limit else {
                 page.isLast = false
                 return false
             }
-            page.ballots.append((register, accepted.ballot))
+            page.ballots.append((register, slot.accepted.ballot))
             page.afterWrite = max(page.afterWrite, self.requiredWrite(for: slot))
             return true
         }
@@ -249,7 +220,7 @@ package struct Acceptor: Hashable, Sendable {
     }
 
     package func acceptedBallot(of register: RegisterID) -> Ballot? {
-        self.slots[register]?.accepted?.ballot
+        self.slots.rows[register]?.accepted.ballot
     }
 
     /// Returns the highest ballot counter that counts as promised for `register`.
@@ -259,18 +230,7 @@ package struct Acceptor: Hashable, Sendable {
 
     /// Returns the highest ballot that counts as promised for `register`.
     package func promise(of register: RegisterID) -> Ballot? {
-        self.promise(of: self.slots[register] ?? Slot())
-    }
-
-    /// Returns the highest ballot that counts as promised for a register's slot.
-    private func promise(of slot: Slot) -> Ballot? {
-        // mutant p3AcceptedIsPromised: [self.minimumPromise, slot.promised].compactMap { $0 }.max()
-        Self.higher(Self.higher(self.minimumPromise, slot.promised), slot.accepted?.ballot)
-    }
-
-    private static func higher(_ left: Ballot?, _ right: Ballot?) -> Ballot? {
-        guard let left, let right else { return left ?? right }
-        return max(left, right)
+        self.slots.promise(of: register, self.slots.rows[register])
     }
 
     /// Raises the durable ceiling if necessary, before `counter` is promised (P5).
@@ -282,19 +242,12 @@ package struct Acceptor: Hashable, Sendable {
         return [.ceiling(self.ceiling)]
     }
 
-    /// Treats every register as promised through `counter`, as a restart does (P5).
-    mutating func promiseAll(through counter: UInt64) {
-        invariant(counter >= min(self.ceiling, Limits.counter), "P5: the ceiling never decreases")
-        self.minimumPromise = Ballot(counter: counter, incarnation: .max)
-        self.ceiling = counter
-        self.ceilingWrite = self.newestWrite
-    }
-
-    private func requiredWrite(for slot: Slot, counter: UInt64 = 0) -> UInt64 {
+    private func requiredWrite(for slot: AcceptorSlots.Slot?, counter: UInt64 = 0) -> UInt64 {
+        let written = slot?.write ?? 0
         // mutant p5CeilingBeforePromise: 0
         let ceiling = counter > self.durableCeiling ? self.ceilingWrite : 0
         // mutant p4ReportedRecordIsDurable: 0
-        let write = slot.write > self.durableWrite ? slot.write : 0
+        let write = written > self.durableWrite ? written : 0
         return max(ceiling, write)
     }
 }

@@ -278,4 +278,37 @@ struct AcceptorTests {
         #expect(keys("b", 1) == ["k"])
         #expect(keys("ä", 9) == [])
     }
+
+    @Test("P3: Promises for missing keys are bounded, and an evicted one still holds")
+    func evictedPromisesHold() {
+        let disk = DurableAcceptorState(acceptor: Identifier128(high: 1, low: 1))
+        var acceptor = Acceptor(restoring: disk, promiseLimit: 4)
+        _ = acceptor.accept(Self.register, Self.proposal(1), promiseNext: true)
+        let missing = (0..<100).map { RegisterID(bucket: "b", key: "\($0)") }
+        for register in missing {
+            let counter = acceptor.promisedCounter(of: register) + 5
+            _ = acceptor.prepare(register, ballot: Self.ballot(counter, 2))
+            #expect(acceptor.promiseCount <= 9)
+        }
+        for register in missing {
+            let reply = acceptor.accept(register, Self.proposal(5, 1), promiseNext: true).reply
+            #expect(reply != .accepted)
+        }
+        // The eviction does not disturb a prepared ballot, or a creation that has just begun.
+        let next = acceptor.accept(Self.register, Self.proposal(2), promiseNext: true)
+        #expect(next.reply == .accepted)
+        let latest = Self.proposal(acceptor.promisedCounter(of: missing[99]), 2)
+        #expect(acceptor.accept(missing[99], latest, promiseNext: true).reply == .accepted)
+    }
+
+    @Test("P3: A voting acceptor stops the process instead of copying a row")
+    func votingAcceptorCopiesNothing() async {
+        await #expect(processExitsWith: .failure) {
+            var acceptor = Self.makeAcceptor()
+            _ = acceptor.prepare(Self.register, ballot: Self.ballot(5))
+            _ = acceptor.storePrefetched([
+                RegisterRow(register: Self.register, accepted: Self.proposal(1))
+            ])
+        }
+    }
 }

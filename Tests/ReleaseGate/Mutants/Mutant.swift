@@ -28,6 +28,8 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     /// An accepted ballot does not count as promised, so a lower ballot can overwrite it after a
     /// restart.
     case p3AcceptedIsPromised
+    /// An acceptor forgets the promises for registers without a row when it has too many.
+    case p3EvictedPromiseIsKept
     /// A rejection counts toward a quorum.
     case p3RejectionIsNotAVote
 
@@ -275,6 +277,8 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
 
     /// A tombstone is collected although it is not known to be chosen at its stored ballot.
     case x1ChosenAtThatBallot
+    /// A voter keeps a tombstone forever that the other voters have collected.
+    case x1LeftoverIsWrittenBack
     /// A record that stores a presented fencing token is collected as a tombstone.
     case x2FenceIsKept
     /// A record that stores the last tick of a schedule is collected as a tombstone.

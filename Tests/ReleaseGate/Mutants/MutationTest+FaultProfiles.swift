@@ -58,6 +58,7 @@ extension MutationTest {
             .crowd, .p2CachedBallotOnce, violates: Self.lostWriteInvariants),
         Self.randomized(.crowd, .p3PrepareAbovePromise, violates: Self.lostWriteInvariants),
         Self.randomized(.crowd, .p3AcceptRespectsPromise, violates: Self.lostWriteInvariants),
+        Self.randomized(.mixed, .p3EvictedPromiseIsKept, violates: [.promisesAreKept]),
         Self.randomized(.crowd, .p3RejectionIsNotAVote, violates: [.linearizable]),
         Self.randomized(
             .crowd, .p4ReplyAfterWrite, violates: [.durableBeforeReply, .linearizable]),

@@ -17,6 +17,26 @@ extension MutationTest {
                 let again = SingleNodeHarness.row(deleted.register, 9, deleted.accepted.value)
                 return Self.isCollected(deleted) && !Self.isCollected(deleted, accepting: again)
             },
+            Self.unit(
+                .x1LeftoverIsWrittenBack, "a tombstone that only this voter has is written back",
+                .deletionsAreSeen
+            ) {
+                var host = SingleNodeHarness()
+                let leftover = Self.tombstone()
+                host.accept(leftover)
+                host.seal(for: [0, 1, 2])
+                host.transfer(from: 1)
+                host.handle(.requested(1, .readEntry(SingleNodeHarness.entry, within: nil)))
+                let attempt = host.lastSent(to: 1) {
+                    if case .read(let attempt, leftover.register) = $0 { attempt } else { nil }
+                }
+                for other in 1...2 {
+                    host.receive(.readResponse(attempt: attempt ?? 0, accepted: nil), from: other)
+                }
+                return (host.messages(to: 1) + host.messages(to: 2)).contains {
+                    if case .prepare(_, leftover.register, _) = $0 { true } else { false }
+                }
+            },
             Self.unit(.x2FenceIsKept, "the fence of a deleted value is kept", .tokensIncrease) {
                 Self.isCollected(Self.tombstone()) && !Self.isCollected(Self.tombstone(fence: 3))
             },

@@ -93,7 +93,8 @@ struct MutationTest: Sendable {
     ///
     /// Most tests show the harm that the mutant does, which a check of the state would forestall.
     private func runWithMutant(_ seed: UInt64) -> Violation? {
-        Simulation.$checksState.withValue(self.expectedInvariants.contains(where: \.concernsState)) {
+        Simulation.$checksState.withValue(self.expectedInvariants.contains(where: \.concernsState))
+        {
             #if MUTANTS
                 HoldfastCore.Mutant.$active.withValue(self.mutant.rawValue) { self.trial(seed) }
             #else

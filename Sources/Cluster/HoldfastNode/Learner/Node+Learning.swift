@@ -59,7 +59,13 @@ extension Node {
             if local.map({ $0.ballot < learned }) ?? true { self.scheduleRepair(register) }
         }
         guard let update else { return }
-        self.outbox.add(.learned(update))
+        if case .entry(let entry, nil, let now) = update,
+            self.tombstoneGC.wasReported(now.record, of: register)
+        {
+            self.outbox.add(.learned(.entry(entry, before: now.record, now: now)))
+        } else {
+            self.outbox.add(.learned(update))
+        }
         self.observerFeed.notifySubscribers(register, accepted, &self.outbox)
         // No events are emitted for old records that this host learns while it fills its cache.
         let isOld = self.antiEntropy.takeIsOld(register) || self.subscription.isCatchingUp

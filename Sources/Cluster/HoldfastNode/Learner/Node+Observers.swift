@@ -130,6 +130,7 @@ extension Node {
     /// Evicts keys and entries from the cache unconditionally, and cancels their timers and pending
     /// reads.
     mutating func evict(_ registers: [RegisterID]) {
+        self.rememberDeletions(of: registers)
         let dropped = registers.filter { self.learner.evict($0) }
         guard !dropped.isEmpty else { return }
         for register in dropped {

@@ -77,6 +77,7 @@ extension Node {
     /// Evicts the cached tombstones of the given registers, and discards the related proposer and
     /// anti-entropy state.
     mutating func evictTombstones(_ registers: [RegisterID]) {
+        self.rememberDeletions(of: registers)
         let evicted = registers.filter { self.learner.evictTombstone($0) }
         guard !evicted.isEmpty else { return }
         for register in evicted { self.antiEntropy.cancelAll(register) }
@@ -84,27 +85,36 @@ extension Node {
         self.outbox.add(.evicted(evicted))
     }
 
+    /// Notes the cached tombstones of entries that are about to be evicted.
+    mutating func rememberDeletions(of registers: [RegisterID]) {
+        for register in registers where self.learner.tombstones.contains(register) {
+            guard let record = self.learner.entries[register]?.record else { continue }
+            self.tombstoneGC.recordReported(record, of: register)
+        }
+    }
+
     /// Handles a quorum read that found no record for a register.
     ///
-    /// A voter that missed a collection, or did not know the tombstone to be chosen at that time,
-    /// may still store a row for it.
-    mutating func handleAbsentRecord(at register: RegisterID, wasCached: Bool) {
+    /// A voter that did not know a tombstone to be chosen during a collection still stores it. It
+    /// writes that leftover back, so that all voters learn it and the next collection removes it (X1).
+    mutating func handleAbsentRecord(at register: RegisterID) {
+        let local = self.acceptor.read(register).accepted
+        if self.mayVote, let local, self.acceptor.isCopy(local),
+            Self.isTombstone(register, local.value)
+        {
+            // A pending read stays, so that a failed write is repeated.
+            guard !self.proposals.isQueued(.background, at: register) else { return }
+            self.proposals.raiseCounter(
+                to: self.acceptor.promisedCounter(of: register), at: register)
+            // mutant x1LeftoverIsWrittenBack: ()
+            self.submit(.rewrite, to: register, for: .background, within: .seconds(2))
+            return
+        }
         // A record that was learned during the read may have to be verified again.
         if !register.isKeyOrEntry || self.learner.ballot(of: register) == nil {
             self.antiEntropy.cancelRead(of: register)
         }
-        guard self.mayVote else { return }
-        self.tombstoneGC.recordAbsent(register)
-        guard let local = self.acceptor.read(register).accepted, self.acceptor.isCopy(local),
-            Self.isTombstone(register, local.value)
-        else { return }
-        if self.learner.ballot(of: register) == nil, !wasCached {
-            // X4: this voter copied the tombstone without ever learning of the deletion.
-            self.learn(register, local)
-            self.evictTombstones([register])
-        }
-        self.acceptor.removeRow(register)
-        self.write([.dropped(register)], number: self.acceptor.nextWrite())
+        if self.mayVote { self.tombstoneGC.recordAbsent(register) }
     }
 
     private static func isTombstone(_ register: RegisterID, _ value: [UInt8]) -> Bool {

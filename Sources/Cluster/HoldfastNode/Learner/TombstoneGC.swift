@@ -28,6 +28,8 @@ struct TombstoneGC: Sendable {
     /// The registers that a quorum read found to be empty, although peers still spread their old
     /// records (X3).
     private var absent: Set<RegisterID> = []
+    /// The tokens and versions of the tombstones that were evicted last, in two generations.
+    private var reported: [[RegisterID: (Token, UInt64)]] = [[:], [:]]
     /// The holdings that values are bound to and whose key records are being read.
     private var holdingsBeingRead: Set<EntryBoundKeyHolding> = []
 
@@ -71,6 +73,19 @@ struct TombstoneGC: Sendable {
     mutating func recordAbsent(_ register: RegisterID) {
         if self.absent.count >= Self.limit { self.absent = [] }
         self.absent.insert(register)
+    }
+
+    mutating func recordReported(_ tombstone: EntryRecord, of register: RegisterID) {
+        if self.reported[0].count >= Self.limit { self.reported = [[:], self.reported[0]] }
+        self.reported[0][register] = (tombstone.token, tombstone.version)
+    }
+
+    /// Returns whether watchers already know of this deletion, whose tombstone a voter has written back (X1).
+    func wasReported(_ record: EntryRecord, of register: RegisterID) -> Bool {
+        record.isEmpty
+            && self.reported.contains { generation in
+                generation[register].map { $0 == (record.token, record.version) } ?? false
+            }
     }
 
     /// Records that a holding's key is being read, and returns `false` if that read was already in

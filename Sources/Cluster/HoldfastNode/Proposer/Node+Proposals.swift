@@ -176,7 +176,7 @@ extension Node {
         if let accepted {
             self.learn(register, accepted)
         } else {
-            self.handleAbsentRecord(at: register, wasCached: cached != nil)
+            self.handleAbsentRecord(at: register)
         }
     }
 

@@ -344,6 +344,10 @@ struct Proposals: Sendable {
             // P7: the next ballot must exceed the ballot that won at that voter.
             // mutant p7RetryAboveRejection: ()
             self.recordLateNack(attempt, promised)
+            // P5: the voter also rejects this counter for the next new register.
+            if let promised, promised.isCeiling, self.attempts[attempt] != nil {
+                self.counterFloor = max(self.counterFloor, promised.counter)
+            }
             outbox.sendToRemainingVoters(attempt: attempt)
             return self.advance(attempt, view, &outbox) {
                 // mutant p7RetryAboveRejection: $0.rejected(by: host, promised: nil)
@@ -591,8 +595,7 @@ struct Proposals: Sendable {
         self[index].failures += 1
         self.endAttempt(index, &outbox)
         if let highest, highest.isCeiling {
-            // P5: no proposer is competing. The voter rejects this counter for every register.
-            self.counterFloor = max(self.counterFloor, highest.counter)
+            // P5: no proposer is competing.
             return self.setRetryTimer(index, after: .zero, &outbox)
         }
         // P18: a large value costs less if it is tried once more than if it is forwarded.

@@ -35,6 +35,8 @@ package struct NodeSettings: Sendable {
     package var stepLimit = 64
     /// The maximum number of idle registers for which the proposer keeps prepared ballots and
     /// counters (P6, P7).
+    ///
+    /// The acceptor keeps up to twice as many promises for registers that have no record (P3).
     package var idleRegisterLimit = 4096
     package var lockQuota = LockQuota()
     /// The number of tombstones above which a garbage collection is due (X1).

@@ -360,12 +360,14 @@ struct ClusterLimitTests {
                     bucket: String(repeating: "b", count: nameBytes),
                     key: Self.padded(number, to: nameBytes)),
                 accepted: Accepted(
-                    ballot: Ballot(counter: 1, incarnation: 1),
+                    ballot: Ballot(counter: cluster.baseCounter + 1000, incarnation: 1),
                     value: Array(repeating: 0, count: number == count ? lastBytes : 1)))
         }
-        let copied = node.value.acceptor.storePrefetched(rows)
-        let (writes, number) = try #require(copied)
-        node.value.write(writes, number: number)
+        let writes = rows.flatMap {
+            node.value.acceptor.accept($0.register, $0.accepted, promiseNext: false).writes
+        }
+        #expect(writes.count == count)
+        node.value.write(writes, number: node.value.acceptor.newestWrite)
         node.value.handleTransferRequest(
             1, incarnation: node.value.settings.incarnation, since: since, after: nil,
             from: name("b"))

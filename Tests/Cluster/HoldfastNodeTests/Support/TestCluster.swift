@@ -55,6 +55,8 @@ struct TestCluster {
     private(set) var watchedProcesses: [(host: HostName, process: ProcessIdentity)] = []
     private(set) var responses: [RequestID: NodeResponse] = [:]
     private(set) var events: [(host: HostName, event: ClusterEventLogEntry)] = []
+    /// The deletions that each host has reported to its watchers.
+    private(set) var deletions: [(host: HostName, entry: EntryID)] = []
     private(set) var lockUpdates: [(host: HostName, id: LockID, update: LockUpdate)] = []
     /// The names of the time zones that hosts have requested, in order.
     var zoneReads: [String] = []
@@ -545,6 +547,10 @@ struct TestCluster {
                 to: host,
                 after: .milliseconds(1))
         case .watchProcess(let identity): self.watchedProcesses.append((host, identity))
+        case .learned(.entry(let entry, let before, let now)):
+            if now.record.value == nil, before != now.record {
+                self.deletions.append((host, entry))
+            }
         case .relayed, .learned, .calendarChanged, .membersChanged, .evicted, .missedChanges,
             .lookUpAccount:
             break

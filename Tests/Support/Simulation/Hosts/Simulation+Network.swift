@@ -37,7 +37,8 @@ extension Simulation {
         for message in envelope.messages {
             self.checker.checkMessage(message, by: from, to: to, sender)
             self.checkSilence(message, of: from)
-            if self.observesState, let (register, ballot) = self.checker.promise(in: message, to: to)
+            if self.observesState,
+                let (register, ballot) = self.checker.promise(in: message, to: to)
             {
                 self.hosts[from].voterObserver.didSendPromise(ballot, for: register)
             }

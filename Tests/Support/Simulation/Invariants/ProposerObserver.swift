@@ -24,8 +24,9 @@ struct ProposerObserver: Sendable {
     /// The changes that may have been proposed, by ID.
     private var proposed: [UInt64: PendingChange] = [:]
 
-    mutating func check(_ step: NodeStep, of node: borrowing Node, _ checker: inout InvariantChecker)
-    {
+    mutating func check(
+        _ step: NodeStep, of node: borrowing Node, _ checker: inout InvariantChecker
+    ) {
         var selected: Ballot?
         var (hasSealed, hasRequested) = (false, false)
         for action in step.actions {
@@ -45,7 +46,8 @@ struct ProposerObserver: Sendable {
                 checker.fail(
                     .learnedIsChosen,
                     "\(step.host) learns \(register) at \(ballot), which is not chosen")
-            case .sealed: (self.rounds, self.registers, self.requests, hasSealed) = ([:], [:], [], true)
+            case .sealed:
+                (self.rounds, self.registers, self.requests, hasSealed) = ([:], [:], [], true)
             }
         }
         if hasSealed { self.checkSeal(of: node, step, &checker) }

@@ -37,8 +37,9 @@ struct VoterObserver: Sendable {
         self.sentPromises[register] = max(ballot, self.sentPromises[register] ?? ballot)
     }
 
-    mutating func check(_ step: NodeStep, of node: borrowing Node, _ checker: inout InvariantChecker)
-    {
+    mutating func check(
+        _ step: NodeStep, of node: borrowing Node, _ checker: inout InvariantChecker
+    ) {
         let state = node.voterState
         for case .received(.prepare(_, let register, _), _) in step.actions {
             self.prepared.insert(register)
@@ -60,7 +61,9 @@ struct VoterObserver: Sendable {
         if state.mayVote, startsVoting || hasChanged || state.leases != self.tracker {
             Self.checkSessions(state.leases, state.acceptor, step, &checker)
         }
-        (self.acceptor, self.tracker, self.wasVoting) = (state.acceptor, state.leases, state.mayVote)
+        (self.acceptor, self.tracker, self.wasVoting) = (
+            state.acceptor, state.leases, state.mayVote
+        )
     }
 
     // MARK: The acceptor
@@ -85,9 +88,6 @@ struct VoterObserver: Sendable {
             }
             let (earlier, row) = (before.read(register).accepted, now.read(register).accepted)
             guard new.version == old.version, row != earlier else { continue }
-            if row == nil, before.isCopy(earlier), earlier?.isTombstone(of: register) == true {
-                continue
-            }
             guard let row, row.ballot >= promise ?? row.ballot, step.requests(row, for: register)
             else {
                 return checker.fail(
@@ -163,9 +163,10 @@ struct VoterObserver: Sendable {
             }
         }
         if count != disk.registers.count {
-            differing += disk.registers.filter {
-                acceptor.acceptedBallot(of: $0) == nil && !$1.isTombstone(of: $0)
-            }.keys
+            differing +=
+                disk.registers.filter {
+                    acceptor.acceptedBallot(of: $0) == nil && !$1.isTombstone(of: $0)
+                }.keys
         }
         if let register = differing.min() {
             checker.fail(.memoryMatchesDisk, "\(step.host) has another \(register) on its disk")
@@ -217,7 +218,8 @@ struct VoterObserver: Sendable {
             else { continue }
             checker.fail(
                 .trackerMatchesAcceptor,
-                "the lease tracker of \(step.host) has another session of \(host) than its acceptor")
+                "the lease tracker of \(step.host) has another session of \(host) than its acceptor"
+            )
         }
     }
 }
