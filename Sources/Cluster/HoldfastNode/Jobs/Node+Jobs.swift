@@ -56,9 +56,9 @@ extension Node {
         if record.lock != nil || self.locks.hasAttempts(for: key)
             || self.outbox.timers.isSet(.advanceLock(key))
         {
-            self.reconcileLock(key, record)
+            self.reconcileLock(key, cached)
         }
-        self.runs.revokeIfSuperseded(key, record, &self.outbox)
+        self.runs.revokeIfSuperseded(key, cached, in: session, &self.outbox)
         if record.isScheduled { self.reconcileSchedule(key, cached) }
         guard let holder = record.holder else {
             self.scheduleClaim(key, cached, last: record.lastOutcome)

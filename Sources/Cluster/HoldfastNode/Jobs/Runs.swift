@@ -194,10 +194,13 @@ package struct Runs: Hashable, Sendable {
 
     /// Kills a run if a chosen record shows that its holding has ended, because another host may
     /// already hold the key (C1).
-    func revokeIfSuperseded(_ key: Key, _ record: KeyRecord, _ outbox: inout Outbox) {
-        guard let run = self.runs[key], !run.hasEnded, record.hasHoldingEnded(run.token) else {
-            return
-        }
+    func revokeIfSuperseded(
+        _ key: Key, _ chosen: Learner.Chosen<KeyRecord>, in session: SessionID,
+        _ outbox: inout Outbox
+    ) {
+        guard let run = self.runs[key], !run.hasEnded,
+            chosen.excludes(run.token, of: session, nonce: run.nonce)
+        else { return }
         outbox.add(.sendToGuard(.revoke(RunID(key: key.text, token: run.token))))
     }
 
@@ -332,7 +335,9 @@ package struct Runs: Hashable, Sendable {
                 outbox.setTimer(.reconcile(key), after: Self.retryDelay)
                 return []
             }
-            guard let holder = record.holder, record.token == token else { break }
+            guard let holder = record.holder, record.token == token,
+                holder.session.host == outbox.host, holder.nonce == run.nonce ?? holder.nonce
+            else { break }
             // This was the read that retrieves the run's nonce.
             self.runs[key]?.nonce = holder.nonce
             return self.free(key)

@@ -1,3 +1,5 @@
+internal import HoldfastCore
+internal import HoldfastPaxos
 internal import HoldfastRecords
 
 extension Learner.Update {
@@ -17,5 +19,26 @@ extension Learner.Update {
 extension KeyRecord {
     fileprivate var hasNoJobState: Bool {
         self.job == nil && self.task == nil && self.holder == nil && self.mark?.isClosed != false
+    }
+}
+
+extension Learner.Chosen where Record == KeyRecord {
+    /// Returns whether this record rules out a local holding, because it is not older and names another holder or none (C1).
+    ///
+    /// It does not trust that tokens are unique and never decrease, which bounds the harm of a fault in consensus.
+    ///
+    /// - Parameters:
+    ///   - token: The token of the holding, which is the counter of the ballot that granted it (P12).
+    ///   - session: The local session.
+    ///   - nonce: The nonce of the holding, or `nil` if it is not known.
+    func excludes(_ token: Token, of session: SessionID, nonce: Nonce?) -> Bool {
+        let record = self.record
+        guard record.token >= token || self.ballot.counter > token else { return false }
+        if let holder = record.holder, record.token == token {
+            return holder.session != session || holder.nonce != nonce ?? holder.nonce
+        }
+        guard let entry = record.lock?.holders.first(where: { $0.token == token })?.queueEntry
+        else { return true }
+        return entry.session != session || entry.nonce != nonce ?? entry.nonce
     }
 }

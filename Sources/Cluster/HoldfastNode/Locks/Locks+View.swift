@@ -61,7 +61,7 @@ extension Locks {
         return attempt.token
     }
 
-    /// Asks the guard to kill the local holders of `key` whose token satisfies the predicate.
+    /// Asks the guard to kill the local holders of `key` whose token and nonce satisfy the predicate.
     ///
     /// The lock is released once the guard has verified their exit (C8).
     ///
@@ -69,11 +69,11 @@ extension Locks {
     /// belong to another process (C1).
     func killHolders(
         _ key: Key, afterWarning: Bool = false, _ outbox: inout Outbox,
-        where shouldKill: (Token) -> Bool
+        where shouldKill: (Token, Nonce) -> Bool
     ) {
         for nonce in self.attempts.nonces(for: key) {
             // The guard processes requests in order, so the kill follows a pending grant.
-            guard let token = self.attempts[nonce]?.tokenAtGuard, shouldKill(token) else {
+            guard let token = self.attempts[nonce]?.tokenAtGuard, shouldKill(token, nonce) else {
                 continue
             }
             outbox.add(

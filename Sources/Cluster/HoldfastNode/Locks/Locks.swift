@@ -62,7 +62,7 @@ struct Locks: Sendable {
         case .endsWithProcess(let key, let nonce):
             return self.endWithProcess(key, nonce, view, &outbox)
         case .breakRequested(let key, let token):
-            self.killHolders(key, afterWarning: true, &outbox) { $0 == token }
+            self.killHolders(key, afterWarning: true, &outbox) { held, _ in held == token }
             return []
         }
     }
@@ -392,10 +392,10 @@ struct Locks: Sendable {
 
     /// Compares a lock's record with the local attempts, and acts on the differences.
     mutating func reconcile(
-        _ key: Key, _ record: KeyRecord, _ view: View, _ outbox: inout Outbox
+        _ key: Key, _ cached: Learner.Chosen<KeyRecord>, _ view: View, _ outbox: inout Outbox
     ) -> [Output] {
         guard let session = view.session, self.knowsAttachments else { return [] }
-        let lock = record.lock
+        let (record, lock) = (cached.record, cached.record.lock)
         var outputs = self.rejectWaitersIfDrained(key, view, &outbox)
         // One pass finds them all, because a semaphore can have hundreds of holders.
         var noncesByToken: [Token: [Nonce]] = [:]
@@ -423,7 +423,11 @@ struct Locks: Sendable {
             self.attempts[entry.nonce]?.markRecorded()
             outputs += self.reportPosition(entry.nonce, ahead, lock, view, &outbox)
         }
-        self.killHolders(key, &outbox) { record.hasHoldingEnded($0) }
+        self.killHolders(key, &outbox) { token, nonce in
+            // A nested holder shares the entry of another attempt, and an adopted one may be nested (C29).
+            let isOwnEntry = self.attempts[nonce].map { !$0.isAdopted && $0.enclosingToken == nil }
+            return cached.excludes(token, of: session, nonce: isOwnEntry == true ? nonce : nil)
+        }
         for nonce in self.attempts.nonces(for: key) {
             guard let attempt = self.attempts[nonce], attempt.isWaiting,
                 attempt.queueState == .recorded,

@@ -92,10 +92,10 @@ extension Node {
     // MARK: Reconciling with the record
 
     /// Compares a lock's chosen record with the local state, and acts on the differences.
-    mutating func reconcileLock(_ key: Key, _ record: KeyRecord) {
+    mutating func reconcileLock(_ key: Key, _ cached: Learner.Chosen<KeyRecord>) {
         guard self.localSessionID != nil, self.locks.knowsAttachments else { return }
-        let outputs = self.locks.reconcile(key, record, self.lockView, &self.outbox)
-        self.scheduleLockAdvance(key, record.lock)
+        let outputs = self.locks.reconcile(key, cached, self.lockView, &self.outbox)
+        self.scheduleLockAdvance(key, cached.record.lock)
         self.route(outputs)
     }
 

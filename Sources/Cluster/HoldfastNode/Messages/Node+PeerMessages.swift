@@ -308,7 +308,8 @@ extension Node {
         case .listBallotsResponse(let attempt, let ballots, let isLast):
             self.handleBallotPage(attempt, ballots, isLast: isLast, from: host)
         case .breakLock(let key, let token):
-            self.locks.killHolders(key, afterWarning: true, &self.outbox) { $0 == token }
+            self.locks.killHolders(key, afterWarning: true, &self.outbox) { held, _ in held == token
+            }
         case .prefetch(let attempt): self.handlePrefetch(attempt, from: host)
         case .prefetchStatus(let attempt, let isCaughtUp):
             self.handlePrefetchStatus(attempt, isCaughtUp, from: host)

@@ -21,7 +21,7 @@ package struct Outbox: Sendable {
         var afterWrite: UInt64
     }
 
-    private let host: HostName
+    let host: HostName
     var now: EventTime
     var randomness: SeededRandom
     var timers = NodeTimers()

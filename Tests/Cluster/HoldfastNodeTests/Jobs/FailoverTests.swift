@@ -118,21 +118,32 @@ struct FailoverTests {
         #expect(isBack)
     }
 
-    @Test("C1: A host stops a run when it learns that another host holds the key")
-    func runStopsWhenKeyIsReassigned() throws {
+    @Test(
+        "C1: A host stops a run when it learns that another host holds the key, whatever its token",
+        arguments: [-1, 0, 1], [false, true])
+    func runStopsWhenKeyIsReassigned(tokenOffset: Int, isAdopted: Bool) throws {
         var (cluster, host) = try self.running()
         var record = try #require(cluster.cachedRecord(self.job, on: host))
         let name = try #require(cluster.liveRun(of: self.job, on: host))
         let other = try #require(TestCluster.names.first { $0 != host })
-        record.token += 1
+        record.token = Token(Int(record.token) + tokenOffset)
         record.holder?.session = SessionID(host: other, epoch: 1)
         record.holder?.nonce = Nonce(high: 4, low: 2)
-        let ballot = Ballot(counter: cluster.baseCounter + 1000, incarnation: 1)
-        cluster.inject(
-            .chosen(.key(self.job), Accepted(ballot: ballot, value: record.bytes)), from: other,
-            to: host)
-        cluster.run(for: .milliseconds(20))
+        let ballot = Ballot(counter: cluster.baseCounter + 5000, incarnation: 1)
+        let register = RegisterID.key(self.job)
+        let accepted = Accepted(ballot: ballot, value: record.bytes)
+        // The other host must not find its holding and free it.
+        cluster.crashMachine(other)
+        if isAdopted { cluster.crashAgent(host) }
+        for voter in TestCluster.names.prefix(3) where voter != other {
+            cluster.hosts[voter]?.disk.registers[register] = accepted
+            cluster.inject(.acceptChosen(attempt: 1, register, accepted), from: other, to: voter)
+        }
+        if isAdopted { cluster.start(host) }
+        cluster.run(for: .seconds(1))
         #expect(cluster.hosts[host]?.guardProcess?.liveRuns[name] == nil)
+        // The end of the local run does not free the other host's holding.
+        #expect(cluster.cachedRecord(self.job, on: host)?.holder == record.holder)
     }
 
     @Test("C8: A key is claimed above the guard's token floor after the guard rejects its token")

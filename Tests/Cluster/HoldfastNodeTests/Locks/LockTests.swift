@@ -375,23 +375,30 @@ struct LockTests {
         #expect(Self.wasGranted(3, cluster))
     }
 
-    @Test("C1: A host kills a holder when the chosen record no longer lists it")
-    func holderIsKilledWhenLockIsReassigned() throws {
+    @Test(
+        "C1: A host kills a holder when the chosen record no longer names it",
+        arguments: ["no holder", "lower token", "other host", "other nonce"])
+    func holderIsKilledWhenLockIsReassigned(difference: String) throws {
         var cluster = try TestCluster.serving()
-        let host = TestCluster.names[0]
+        let (host, other) = (TestCluster.names[0], TestCluster.names[1])
         Self.requestLock(&cluster, 1, at: 0)
         cluster.run(for: .milliseconds(50))
         let cached = try #require(cluster.cachedRecord(Self.key, on: host))
         let nonce = try #require(Self.nonce(1, cluster))
-        for (token, isOver) in [(cached.token - 1, false), (cached.token, true)] {
-            var record = KeyRecord()
-            record.token = token
-            let ballot = Ballot(counter: cluster.baseCounter + 1000 + token, incarnation: 1)
+        var changed = cached
+        switch difference {
+        case "no holder": changed.lock = nil
+        case "lower token": (changed.lock, changed.token) = (nil, cached.token - 1)
+        case "other host": changed.lock?.holders[0].queueEntry.session.host = other
+        default: changed.lock?.holders[0].queueEntry.nonce = Nonce(high: 4, low: 2)
+        }
+        for (offset, record) in [cached, changed].enumerated() {
+            let ballot = Ballot(counter: cached.token + 1000 + UInt64(offset), incarnation: 1)
             cluster.inject(
                 .chosen(.key(Self.key), Accepted(ballot: ballot, value: record.bytes)),
-                from: TestCluster.names[1], to: host)
+                from: other, to: host)
             cluster.run(for: .milliseconds(20))
-            #expect(cluster.hosts[host]?.guardProcess?.killed == (isOver ? [nonce] : []))
+            #expect(cluster.hosts[host]?.guardProcess?.killed.contains(nonce) == (offset == 1))
         }
         #expect(cluster.lockUpdates.last?.update == .lost(.requested))
     }
