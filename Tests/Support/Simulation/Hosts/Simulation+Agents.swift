@@ -158,9 +158,9 @@ extension Simulation {
 
     private mutating func endTurn(_ host: Int) {
         let now = self.hosts[host].clock.read(at: self.now)
-        let effects = self.hosts[host].node?.value.endTurn(at: now) ?? []
-        self.checkState(after: nil, effects, on: host)
-        for effect in effects { self.execute(effect, host) }
+        for effect in self.hosts[host].node?.value.endTurn(at: now) ?? [] {
+            self.execute(effect, host)
+        }
     }
 
     mutating func scheduleWake(_ host: Int, _ now: EventTime, notBefore delay: Duration = .zero) {

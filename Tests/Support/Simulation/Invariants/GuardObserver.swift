@@ -3,8 +3,10 @@ import HoldfastGuardCore
 
 /// Remembers the earlier state of one guard, and checks each step against it.
 struct GuardObserver: Sendable {
-    /// The hard deadline of the latest valid lease, and its session.
-    private var lease: (session: GuardSession, deadline: ClockReading)?
+    /// The hard deadline of the latest valid lease.
+    private var deadline: ClockReading?
+    /// The longest wake-up delay (G) that the guard was given since that deadline was set (M19).
+    private var wakeUpDelay = Duration.zero
     /// When the guard enforced that deadline.
     private var fencedAt: ClockReading?
     /// The highest token of each key that was launched or revoked.
@@ -16,7 +18,7 @@ struct GuardObserver: Sendable {
         at now: ClockReading, on host: HostName, _ checker: inout InvariantChecker
     ) {
         if let current = machine.validLease {
-            var limit = self.fencedAt == nil ? self.lease?.deadline : nil
+            var limit = self.fencedAt == nil ? self.deadline : nil
             if case .request(.renew(current.session.epoch, _, let requested)) = event,
                 !(limit?.covers(current.deadline) ?? false)
             {
@@ -26,9 +28,13 @@ struct GuardObserver: Sendable {
             if current.deadline != now, limit?.covers(current.deadline) != true {
                 checker.fail(.deadlineMovesByRenewal, "the guard of \(host) extends its own lease")
             }
-            (self.lease, self.fencedAt) = (current, nil)
+            if current.deadline != self.deadline { self.wakeUpDelay = current.session.wakeUpDelay }
+            (self.deadline, self.fencedAt) = (current.deadline, nil)
         } else if self.fencedAt == nil {
             self.fencedAt = now
+        }
+        if case .request(.adopt(let session)) = event {
+            self.wakeUpDelay = max(self.wakeUpDelay, session.wakeUpDelay)
         }
         for effect in effects {
             switch effect {
@@ -51,10 +57,9 @@ struct GuardObserver: Sendable {
     func checkKernelTimer(
         _ timer: ClockReading?, on host: HostName, _ checker: inout InvariantChecker
     ) {
-        let limit = self.lease.map { session, deadline in
-            self.fencedAt?.advanced(by: session.wakeUpDelay * 3)
-                ?? deadline.advanced(by: session.wakeUpDelay / 2)
-        }
+        let limit =
+            self.fencedAt?.advanced(by: self.wakeUpDelay * 3)
+            ?? self.deadline?.advanced(by: self.wakeUpDelay / 2)
         if let timer, let limit, limit.covers(timer) { return }
         checker.fail(
             .kernelTimerIsDue, "a process executes on \(host), whose kernel timer is late or unset")

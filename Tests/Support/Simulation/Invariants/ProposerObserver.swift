@@ -92,9 +92,11 @@ struct ProposerObserver: Sendable {
                     "\(step.host) proposes \(register) at \(ballot) after \(highest)")
             }
             let rows = self.rounds[register].flatMap { $0.ballot == ballot ? $0.rows : nil } ?? [:]
-            if rows.count < step.configuration?.majority ?? .max
-                || rows.values.compactMap(\.self).max() != selected
-            {
+            // The proposer ignores the promise of a voter that has rejected a duplicate of the request.
+            let older = rows.values.filter { row in
+                row.map { row in selected.map { row <= $0 } ?? false } ?? true
+            }
+            if older.count < step.configuration?.majority ?? .max || !older.contains(selected) {
                 checker.fail(
                     .proposalHasPromises,
                     "\(step.host) proposes \(register) at \(ballot) with \(rows.count) promises, "

@@ -17,6 +17,14 @@ struct NodeStep {
     /// The host's disk, which does not have the writes of this step yet.
     let disk: SimulatedDisk
 
+    var writesSession: Bool {
+        for case .write(let writes, _) in self.effects {
+            for case .accepted(let register, _) in writes
+            where register.bucket == RegisterID.sessionBucket { return true }
+        }
+        return false
+    }
+
     /// Returns whether the node was asked to accept `row` in this step.
     func requests(_ row: Accepted, for register: RegisterID) -> Bool {
         self.actions.contains {

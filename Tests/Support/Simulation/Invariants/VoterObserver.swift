@@ -41,7 +41,8 @@ struct VoterObserver: Sendable {
         _ step: NodeStep, of node: borrowing Node, _ checker: inout InvariantChecker
     ) {
         let state = node.voterState
-        for case .received(.prepare(_, let register, _), _) in step.actions {
+        for case .received(.prepare(_, let register, _), _) in step.actions
+        where state.acceptor.acceptedBallot(of: register) == nil {
             self.prepared.insert(register)
         }
         let (hasChanged, startsVoting) = (
@@ -54,11 +55,12 @@ struct VoterObserver: Sendable {
             Self.checkDisk(state.acceptor, step, &checker)
         }
         if startsVoting { self.checkSentPromises(state.acceptor, step, &checker) }
-        self.recordLeases(state.leases, step)
-        if state.mayRenewLeases, startsVoting || state.leases != self.tracker {
+        if state.mayRenewLeases { self.recordLeases(state.leases, step) }
+        let haveLeasesChanged = startsVoting || state.leases != self.tracker
+        if state.mayRenewLeases, haveLeasesChanged {
             self.checkLeases(state.leases, step, &checker)
         }
-        if state.mayVote, startsVoting || hasChanged || state.leases != self.tracker {
+        if state.mayVote, haveLeasesChanged || hasChanged && step.writesSession {
             Self.checkSessions(state.leases, state.acceptor, step, &checker)
         }
         (self.acceptor, self.tracker, self.wasVoting) = (
@@ -69,31 +71,36 @@ struct VoterObserver: Sendable {
     // MARK: The acceptor
 
     /// Checks a change of an acceptor that votes, or that voted last (I48 to I51).
-    private func check(
+    private mutating func check(
         _ now: Acceptor, after before: Acceptor, _ step: NodeStep, _ checker: inout InvariantChecker
     ) {
         if now.ceiling < before.ceiling {
             checker.fail(.ceilingCoversPromises, "\(step.host) lowers its ceiling")
         }
         let (old, new) = (before.activeConfiguration, now.activeConfiguration)
-        var registers = now.allRegisters
         if new.version > old.version { Self.checkActivation(now, after: before, step, &checker) }
         guard old.version > 0, new.version > 0, before.highestCounter > 0 else { return }
-        registers += before.allRegisters.filter { now.acceptedBallot(of: $0) == nil }
-        for register in registers + self.prepared.sorted() + [Self.unusedRegister] {
+        var earlierRows: [RegisterID: Accepted] = [:]
+        before.forEachRow { earlierRows[$0.register] = $0.accepted }
+        func check(_ register: RegisterID, _ row: Accepted?) {
             let promise = before.promise(of: register)
+            if row != earlierRows.removeValue(forKey: register), new.version == old.version,
+                row.map({ $0.ballot >= promise ?? $0.ballot && step.requests($0, for: register) })
+                    != true
+            {
+                checker.fail(
+                    .rowsChangeByAccept,
+                    "\(step.host) changes its row of \(register) without accepting a proposal")
+            }
             if let promise, now.promise(of: register).map({ $0 < promise }) ?? true {
                 checker.fail(
                     .promisesAreKept, "\(step.host) forgets its promise \(promise) for \(register)")
             }
-            let (earlier, row) = (before.read(register).accepted, now.read(register).accepted)
-            guard new.version == old.version, row != earlier else { continue }
-            guard let row, row.ballot >= promise ?? row.ballot, step.requests(row, for: register)
-            else {
-                return checker.fail(
-                    .rowsChangeByAccept,
-                    "\(step.host) changes its row of \(register) without accepting a proposal")
-            }
+        }
+        now.forEachRow { check($0.register, $0.accepted) }
+        self.prepared = self.prepared.filter { now.acceptedBallot(of: $0) == nil }
+        for register in self.prepared.union(earlierRows.keys).sorted() + [Self.unusedRegister] {
+            check(register, nil)
         }
     }
 
@@ -119,8 +126,15 @@ struct VoterObserver: Sendable {
         checker.activatedRegisters[version] = sources + [Set(copied)]
         guard before.activeConfiguration.version > 0 else { return }
         before.forEachRow { row in
-            guard now.acceptedBallot(of: row.register) == nil,
-                !sources.contains(where: { !$0.contains(row.register) }),
+            guard now.acceptedBallot(of: row.register) == nil else { return }
+            // The source of a takeover is the store, which has every chosen record that is still needed.
+            if configuration.engine != .builtin, let history = checker.registers[row.register],
+                !history.isChosen(row.accepted.ballot)
+                    || history.wasTombstone(row.register, since: row.accepted.ballot)
+            {
+                return
+            }
+            guard !sources.contains(where: { !$0.contains(row.register) }),
                 !row.accepted.isTombstone(of: row.register)
                     || !checker.isChosen(row.register, at: row.accepted.ballot)
             else { return }
