@@ -77,6 +77,14 @@ struct ProtocolModelTests {
 
     // MARK: - Bugs that the checker must detect
 
+    @Test("The checker detects a voter that collects a tombstone which is not chosen")
+    func unchosenTombstone() throws {
+        var bounds = ReconfigurationModel.Bounds(
+            ["abc", "abc"], ballots: ReconfigurationModel.Bounds.ballots(1, 1), collects: true)
+        bounds.collectsUnchosen = true
+        #expect(Self.findViolation(ReconfigurationModel(bounds)) != nil)
+    }
+
     @Test(
         "The checker detects the removal of each clause of V12 to V14",
         arguments: OutageModel.Clause.allCases)

@@ -31,6 +31,7 @@ extension ReconfigurationModel.Bounds {
             Self(["a", "abc"], ballots: ballots(1, 1), prefetches: true)
         ),
         ("abc to abd, 2 ballots", Self(["abc", "abd"], ballots: ballots(1, 1))),
+        ("a collection, 2 ballots", Self(["abc", "abc"], ballots: ballots(1, 1), collects: true)),
     ]
 
     /// Bounds that take tens of seconds to check.
@@ -45,6 +46,11 @@ extension ReconfigurationModel.Bounds {
         (
             "a to abc, 3 ballots, copied ahead",
             Self(["a", "abc"], ballots: ballots(1, 2), prefetches: true)
+        ),
+        ("a collection, 3 ballots", Self(["abc", "abc"], ballots: ballots(1, 2), collects: true)),
+        (
+            "a collection, 2 ballots, reads",
+            Self(["abc", "abc"], ballots: ballots(1, 1), reads: true, collects: true)
         ),
     ]
 

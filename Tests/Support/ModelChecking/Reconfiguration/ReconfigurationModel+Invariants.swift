@@ -28,6 +28,8 @@ extension ReconfigurationModel {
     /// Checks that a read returns a chosen record that is not older than `lowerBound` (P8, I4).
     func readViolation(_ result: Accepted?, lowerBound: UInt32, in state: ModelState) -> String? {
         let newest = self.records[state[part: Self.newest]]
+        // An empty register means the same as the tombstone.
+        let result = result ?? self.configurations.tombstone
         if let result {
             guard let newest, result.ballot <= newest.ballot,
                 newest.value.starts(with: result.value)
@@ -56,6 +58,7 @@ extension ReconfigurationModel {
         case .read(let voter): "\(self.text(voter, state)) responds to a read"
         case .learn(let version, let voter):
             "\(self.text(voter, state)) learns of version \(version)"
+        case .learnTombstone(let voter): "\(self.text(voter, state)) learns the tombstone"
         case .prefetch(let voter): "\(self.text(voter, state)) starts to prefetch"
         case .fetch(let source, let voter):
             "\(self.text(voter, state)) receives the rows of \(self.text(source, state))"

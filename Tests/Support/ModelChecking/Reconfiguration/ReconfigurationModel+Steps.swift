@@ -16,6 +16,11 @@ extension ReconfigurationModel {
                         state, &steps)
                 }
             }
+            if let tombstone = self.configurations.tombstone,
+                self.records[state[part: Self.newest]] == tombstone || self.bounds.collectsUnchosen
+            {
+                self.add(.learnedTombstone, .learnTombstone(voter: index), at: index, state, &steps)
+            }
             self.addTransferSteps(index, summary, state, &steps)
             if summary.isWriting {
                 self.add(.synced, .sync(voter: index), at: index, state, &steps)
@@ -182,7 +187,8 @@ extension ReconfigurationModel {
             let ballot = self.ballotStates[state[part: Self.firstBallot + number]]
             guard !ballot.isFinished, ballot.proposal == nil else { return nil }
             let event = ReconfigurationModelBallot.Event.promised(
-                by: index, accepted, isCopy: isCopy, version: version, voterCount: voterCount)
+                by: index, accepted, isCopy: isCopy, version: version, voterCount: voterCount,
+                empty: self.configurations.tombstone?.value ?? [])
             return self.step(number, event, &state)
         case .accepted(let number):
             guard self.ballotStates[state[part: Self.firstBallot + number]].isCounting else {

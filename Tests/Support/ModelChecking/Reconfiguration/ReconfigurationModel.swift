@@ -13,10 +13,11 @@ package import HoldfastPaxos
 ///
 /// *Covered:* Every reordering and loss of messages. Voters that miss a reconfiguration or learn of
 /// it late. Rows of sealed voters that arrive after those voters have activated. Prefetched rows.
-/// Crashes that lose unsynced writes. Any number of reads at any time.
+/// Crashes that lose unsynced writes. Any number of reads at any time. A collection, in which any
+/// subset of the voters drops a tombstone (X1).
 ///
 /// *Invariants:* An acknowledged write is never lost, and reads return it and never regress (I4). A
-/// ballot has one value (I3).
+/// ballot has one value (I3). No promise decreases (I48).
 ///
 /// *Omitted:* The choice of a successor (M1), which exists as soon as it could be chosen. Transfers
 /// of more than one page, which have unit tests. Delayed replies, which are equivalent to delayed
@@ -34,6 +35,12 @@ package struct ReconfigurationModel: FiniteModel {
         package var reads: Bool
         /// Whether hosts prefetch rows before the reconfiguration that makes them voters.
         package var prefetches: Bool
+        /// Whether the register starts with a value, which the first ballot deletes and a later version may collect.
+        package var collects: Bool
+        /// Whether a voter collects a tombstone that it does not know to be chosen.
+        ///
+        /// This injected bug verifies that the model detects it.
+        package var collectsUnchosen = false
         /// Whether responses of different versions form one quorum.
         ///
         /// This injected bug verifies that the model detects it.
@@ -45,8 +52,9 @@ package struct ReconfigurationModel: FiniteModel {
 
         package init(
             _ voters: [String], ballots: [Ballot], restarts: UInt32 = 0, reads: Bool = false,
-            prefetches: Bool = false
+            prefetches: Bool = false, collects: Bool = false
         ) {
+            self.collects = collects
             self.voters = voters
             self.ballots = ballots
             self.restarts = restarts
@@ -60,6 +68,7 @@ package struct ReconfigurationModel: FiniteModel {
         case accept(ballot: Int, voter: Int)
         case read(voter: Int)
         case learn(version: UInt64, voter: Int)
+        case learnTombstone(voter: Int)
         case prefetch(voter: Int)
         case fetch(from: Int, by: Int)
         case abandonSource(voter: Int)
@@ -125,7 +134,9 @@ package struct ReconfigurationModel: FiniteModel {
         }
         self.initialState[part: Self.reader] =
             self.readerStates.intern(ReconfigurationModelReader()).number
-        self.initialState[part: Self.newest] = self.records.intern(nil).number
+        _ = self.records.intern(nil)
+        self.initialState[part: Self.newest] =
+            self.records.intern(self.configurations.initialRecord).number
     }
 
     package func representative(of state: ModelState) -> ModelState { state }
@@ -174,8 +185,14 @@ struct ModelConfigurations: Sendable {
     let prefetches: Bool
     let respondsWhileSealed: Bool
     let hostCount: Int
+    /// The chosen record with which the voters start, and its deletion by the first ballot.
+    let initialRecord: Accepted?
+    let tombstone: Accepted?
 
     init(_ bounds: ReconfigurationModel.Bounds) {
+        let first = Ballot(counter: 1, incarnation: 0)
+        self.initialRecord = bounds.collects ? Accepted(ballot: first, value: [0]) : nil
+        self.tombstone = bounds.collects ? Accepted(ballot: bounds.ballots[0], value: [0, 1]) : nil
         self.prefetches = bounds.prefetches
         self.respondsWhileSealed = bounds.respondsWhileSealed
         let indices = bounds.voters.map { voters in

@@ -7,7 +7,9 @@ import HoldfastPaxos
 /// the record that it finds.
 struct ReconfigurationModelBallot: Hashable {
     enum Event: Hashable {
-        case promised(by: Int, Accepted?, isCopy: Bool, version: UInt64, voterCount: Int)
+        /// `empty` is the list of writes that an empty register stands for.
+        case promised(
+            by: Int, Accepted?, isCopy: Bool, version: UInt64, voterCount: Int, empty: [UInt8])
         case accepted(by: Int)
         /// The ballot can no longer reach a majority.
         case quorumUnreachable
@@ -44,7 +46,7 @@ struct ReconfigurationModelBallot: Hashable {
 
     mutating func receive(_ event: Event) -> Outcome? {
         switch event {
-        case .promised(let index, let accepted, let isCopy, let version, let voterCount):
+        case .promised(let index, let accepted, let isCopy, let version, let voterCount, let empty):
             if self.version == nil {
                 self.version = version
                 self.core = Proposer(ballot: self.ballot, voterCount: voterCount)
@@ -55,7 +57,7 @@ struct ReconfigurationModelBallot: Hashable {
             guard case .decide(let highest, let isChosen) = step else { return nil }
             self.responders = 0
             self.proposal = self.core?.propose(
-                (highest?.value ?? []) + [UInt8(self.number + 1)])
+                (highest?.value ?? empty) + [UInt8(self.number + 1)])
             return .decided(highest: highest, isChosen: isChosen)
         case .accepted(let index):
             self.responders |= 1 << UInt32(index)

@@ -22,6 +22,8 @@ struct ReconfigurationModelVoter {
         case read
         /// A peer reports a newer configuration.
         case learnedVersion(version: UInt64)
+        /// This voter learns that the tombstone which it stores is chosen.
+        case learnedTombstone
         /// A peer asks this host to prefetch rows, because it will become a voter.
         case prefetch
         /// The activated voter from which this host copies stops responding.
@@ -83,11 +85,13 @@ struct ReconfigurationModelVoter {
     /// Pages of that state may still be in flight.
     private(set) var sealedAcceptor: Acceptor?
     private var incarnation: UInt64 = 1
+    private var knowsTombstone = false
 
     init(index: Int, _ configurations: ModelConfigurations) {
         self.index = index
         self.configurations = configurations
         self.disk = DurableAcceptorState(acceptor: AcceptorID(high: 0, low: UInt64(index)))
+        self.disk.registers[Self.register] = configurations.initialRecord
         self.acceptor = Acceptor(restoring: self.disk)
     }
 
@@ -109,6 +113,7 @@ struct ReconfigurationModelVoter {
             phase: [
                 self.version, self.isSealing ? 1 : 0, self.isActivating ? 1 : 0, self.incarnation,
                 self.awaitsActivatedSource ? 1 : 0, self.isRetired ? 1 : 0,
+                self.collectsTombstone ? 1 : 0,
             ],
             transfer: self.transfer,
             sealedAcceptor: self.sealedAcceptor.map { self.rows(of: $0, after: nil, since: 0) })
@@ -119,6 +124,12 @@ struct ReconfigurationModelVoter {
 
     /// The ballot of the proposal that this voter has accepted, if any.
     var accepted: Ballot? { self.acceptor.acceptedBallot(of: Self.register) }
+
+    /// Whether this voter would drop its row in a reconfiguration to the same voters (X1).
+    private var collectsTombstone: Bool {
+        self.knowsTombstone && self.accepted == self.configurations.tombstone?.ballot
+            && self.acceptor.activeConfiguration.version < self.configurations.lastVersion
+    }
 
     /// Whether this acceptor responds to ballots and reads.
     var isServing: Bool {
@@ -158,7 +169,10 @@ struct ReconfigurationModelVoter {
         replies: [Reply], violation: String?
     ) {
         var replies: [Reply] = []
+        let promised = self.isServing ? self.acceptor.promise(of: Self.register) : nil
         switch event {
+        case .learnedTombstone:
+            self.knowsTombstone = self.accepted == self.configurations.tombstone?.ballot
         case .prepare(let number, let ballot):
             let response = self.acceptor.prepare(Self.register, ballot: ballot)
             guard case .promise(let accepted) = response.reply else { return ([], nil) }
@@ -188,6 +202,11 @@ struct ReconfigurationModelVoter {
         case .retired:
             self = Self(index: self.index, self.configurations)
             self.isRetired = true
+        }
+        if self.isServing, event != .restarted, let promised,
+            self.acceptor.promise(of: Self.register).map({ $0 < promised }) ?? true
+        {
+            return ([], "I48: the promise \(promised) is forgotten")
         }
         return (replies + (syncsImmediately ? self.syncAll() : []), nil)
     }
@@ -230,6 +249,7 @@ struct ReconfigurationModelVoter {
         self.transfer = nil
         self.awaitsActivatedSource = false
         self.incarnation += 1
+        self.knowsTombstone = false
         self.startTransfer()
     }
 
@@ -286,9 +306,15 @@ struct ReconfigurationModelVoter {
         if self.isVoter(of: self.acceptor.activeConfiguration.version) {
             self.sealedAcceptor = self.acceptor
         }
+        let rows = transferred.rows(missingIn: self.acceptor)
+        let isSame =
+            self.transfer?.isSource == true && !transferred.isExact
+            && before == self.configurations.configuration(self.version).voters
+        // The tombstone stays on the disk, so a restart revives it.
         let (writes, _) = self.acceptor.activate(
-            version: self.version, adopting: transferred.rows(missingIn: self.acceptor),
-            dropping: transferred.dropped, ceiling: transferred.ceiling)
+            version: self.version, adopting: rows, dropping: transferred.dropped,
+            collecting: isSame && rows.isEmpty && self.collectsTombstone ? [Self.register] : [],
+            ceiling: transferred.ceiling)
         self.transfer = nil
         self.awaitsActivatedSource = false
         self.isActivating = true
