@@ -102,8 +102,8 @@ struct AcceptorSlots: Hashable, Sendable {
 
     /// Stores a promise for a register without a row, and evicts the older generation if the recent one is full.
     ///
-    /// A refused change of a missing key leaves such a promise. Registers with a row, and creations
-    /// that are in progress, are not affected by the eviction.
+    /// A refused change of a missing key leaves such a promise. The eviction does not affect
+    /// registers with a row, and costs a creation that is in progress at most a retry.
     private mutating func remember(_ ballot: Ballot, for register: RegisterID) {
         self.olderPromises[register] = nil
         self.recentPromises[register] = ballot

@@ -193,6 +193,8 @@ extension Locks {
             self.attempts[nonce]?.attachment = .held(token)
             return []
         }
+        // The client has repeated a request that an earlier agent granted.
+        if attempt.attachment == .absent { self.attempts[nonce]?.isAdopted = true }
         self.attempts[nonce]?.attachment = .granting(token)
         self.didGrant(nonce, attachment.containment, &outbox)
         return []

@@ -37,12 +37,12 @@ struct LockGuardTests {
         {
             Self.requestLock(&cluster, id, at: host, hold: .processOnly)
         }
-        let old = try #require(cluster.cachedRecord(Self.lock, on: Self.host))
+        let old = try #require(cluster.hosts[Self.host]?.node?.value.learner.keys[Self.lock])
         cluster.deliver(.lock(.releaseRequested(2)), to: Self.host, after: .zero)
         cluster.deliver(.lock(.releaseRequested(1)), to: Self.other, after: .milliseconds(500))
         cluster.run(for: .seconds(2))
         var node = try #require(cluster.hosts[Self.host]?.node)
-        #expect(Self.holds(3, cluster) && old.lock?.waiters.count == 2)
+        #expect(Self.holds(3, cluster) && old.record.lock?.waiters.count == 2)
         node.value.reconcileLock(Self.lock, old)
         for case .sendToGuard(let request) in node.value.outbox.popEffects() {
             Issue.record("the agent sends \(request)")
