@@ -459,7 +459,7 @@ let package = Package(
                 "HoldfastGuardCore", "HoldfastJSON", "HoldfastLinearizability", "HoldfastNode",
                 "HoldfastPaxos", "HoldfastRecords", "HoldfastRunCore", "HoldfastSequences",
                 "HoldfastSessions", "MemoryStore",
-            ], path: "Tests/Support/Simulation", exclude: ["README.md"]),
+            ], path: "Tests/Support/Simulation", exclude: ["README.md", "unreached.txt"]),
         tool(
             "holdfast-store-writer", ["HoldfastCore", "HoldfastPaxos", "HoldfastStorage"],
             path: "Tests/Support/holdfast-store-writer"),

@@ -41,7 +41,7 @@ struct SimulatorTests {
             )
         case .supervision: ([1], [\.hooksAndProbes, \.isolations])
         case .members: ([1, 3], [\.admissions, \.removals, \.reconfigurations])
-        case .recovery: ([1, 2], [\.backups, \.recoveries, \.restores])
+        case .recovery: ([1, 3], [\.backups, \.recoveries, \.restores])
         case .stores: ([1, 6], [\.recoveries, \.repairs])
         case .outages: ([1], [\.storeOutages, \.promisedRenewals, \.takeovers])
         case .distance: ([1, 3], [\.sharedWrites, \.largeWrites])
@@ -53,6 +53,7 @@ struct SimulatorTests {
         case .addresses: ([3], [\.linkFlaps, \.launches])
         case .durations: ([1], [\.reconfigurations, \.isolations, \.agentCrashes])
         case .releases: ([1, 5], [\.unreadableAnswers, \.taskRuns])
+        case .collections: ([1], [\.reconfigurations, \.conflicts, \.agentCrashes])
         case .undying: ([23], [\.slowKills])
         }
     }

@@ -211,6 +211,7 @@ extension Acceptor {
         registers.compactMap { register in
             guard self.slots.rows[register] != nil else { return nil }
             self.slots.apply(.copy(nil, write: self.newestWrite), to: register)
+            // mutant p4DroppedRowIsWritten: nil
             return .dropped(register)
         }
     }

@@ -35,6 +35,8 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
 
     /// An acceptor replies before the state that the reply reflects is durable.
     case p4ReplyAfterWrite
+    /// A row that is dropped from memory stays on the disk.
+    case p4DroppedRowIsWritten
     /// A promise, a read response or a repeated acceptance reveals a record that is not durable
     /// yet.
     case p4ReportedRecordIsDurable
@@ -112,6 +114,8 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case p9ReleaseByNonce
     /// A change that may have been applied and overwritten is applied again on retry.
     case p9RetryMayBeUnknown
+    /// A change counts as never proposed, whatever the primary's record shows.
+    case p9ForwardedReadResolves
     /// A retry trusts the request that preceded only its first proposal, so it can be applied twice.
     case p9MarkerPrecedesAllProposals
     /// A proposed change is rejected without a write-back, so it can still take effect later.
@@ -483,6 +487,8 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
 
     /// The guard accepts a deadline that is further ahead than the fencing budget F.
     case g2WithinBudget
+    /// The guard grants its whole budget, although the agent asked for less.
+    case g2WithinRequest
     /// A lease renewal for another epoch extends the guard's deadline.
     case g2CurrentEpoch
 
@@ -500,6 +506,8 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case g5LaunchDeadline
     /// The deadline is not checked again between a launch request and the exec.
     case g5RecheckedBeforeExec
+    /// The guard admits a used token after it has evicted its key.
+    case g5FloorCoversEvicted
     /// The guard launches a run with a fencing token that was already used.
     case g5TokenRises
     /// The guard launches a key while another run of that key is alive.

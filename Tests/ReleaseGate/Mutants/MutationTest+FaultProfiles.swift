@@ -5,8 +5,29 @@ import HoldfastSimulation
 extension MutationTest {
     static var faultProfileTests: [MutationTest] {
         Self.contentionProfileTests + Self.partitionProfileTests + Self.guardProfileTests
-            + Self.lockProfileTests + Self.releaseProfileTests
+            + Self.lockProfileTests + Self.releaseProfileTests + Self.stateCheckTests
     }
+
+    /// Shows that each check of the state can fail (I48 to I62).
+    private static let stateCheckTests: [MutationTest] = [
+        Self.randomized(.collections, .p3EvictedPromiseIsKept, violates: [.promisesAreKept]),
+        Self.randomized(.crashes, .p5CeilingAtStart, violates: [.promisesAreKept]),
+        Self.randomized(.crowd, .p3AcceptRespectsPromise, violates: [.rowsChangeByAccept]),
+        Self.randomized(.collections, .m5OwnCeilingCounts, violates: [.ceilingCoversPromises]),
+        Self.randomized(.collections, .x1ChosenAtThatBallot, violates: [.activationLosesNothing]),
+        Self.randomized(.collections, .p4DroppedRowIsWritten, violates: [.memoryMatchesDisk]),
+        Self.randomized(.crowd, .p2CachedBallotOnce, violates: [.proposedBallotsRise]),
+        Self.randomized(.crowd, .p1HighestRecord, violates: [.proposalHasPromises]),
+        Self.randomized(.collections, .m7BallotsAreDropped, violates: [.sealEndsRequests]),
+        Self.randomized(.crowd, .p9ForwardedReadResolves, violates: [.proposedChangesStayMarked]),
+        Self.randomized(.crowd, .p8SameBallot, violates: [.learnedIsChosen]),
+        Self.randomized(.partitions, .s7Quarantine, violates: [.leasesNeverShorten]),
+        Self.randomized(
+            .collections, .m6CopiedCloseWithSameVoters, violates: [.trackerMatchesAcceptor]),
+        Self.randomized(.guards, .g2WithinRequest, violates: [.deadlineMovesByRenewal]),
+        Self.randomized(.guards, .g4KernelTimer, violates: [.kernelTimerIsDue]),
+        Self.randomized(.collections, .g5FloorCoversEvicted, violates: [.tokenMarksRise]),
+    ]
 
     private static let releaseProfileTests: [MutationTest] = [
         Self.randomized(.releases, .p20AnswerNamesRecord, violates: [.linearizable]),
@@ -58,7 +79,6 @@ extension MutationTest {
             .crowd, .p2CachedBallotOnce, violates: Self.lostWriteInvariants),
         Self.randomized(.crowd, .p3PrepareAbovePromise, violates: Self.lostWriteInvariants),
         Self.randomized(.crowd, .p3AcceptRespectsPromise, violates: Self.lostWriteInvariants),
-        Self.randomized(.mixed, .p3EvictedPromiseIsKept, violates: [.promisesAreKept]),
         Self.randomized(.crowd, .p3RejectionIsNotAVote, violates: [.linearizable]),
         Self.randomized(
             .crowd, .p4ReplyAfterWrite, violates: [.durableBeforeReply, .linearizable]),

@@ -22,6 +22,8 @@ package struct SimulationSettings: Sendable {
     package var entryCount = 0
     /// The fraction of client requests that target key-value entries.
     package var entryRequestFraction = 0.4
+    /// Whether the clients of all hosts read, create or delete an entry at the same instant.
+    var hasRaces = false
     /// The first lease settings, which also bound the latencies of guards and kills.
     package var lease: LeaseSettings
     /// How often per minute an operator configures one to three times the first lease duration (M19).

@@ -40,6 +40,7 @@ extension Node {
             }
         }
         let entry = EntryID(register).flatMap { self.learner.entries[$0]?.record }
+        if let entry { self.tombstoneGC.recordReported(entry, of: register) }
         self.evict([register])
         self.untrackProcess(of: entry)
     }

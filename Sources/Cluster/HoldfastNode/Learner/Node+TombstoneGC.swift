@@ -55,7 +55,7 @@ extension Node {
     }
 
     mutating func deleteTombstoneBatch() {
-        let batch = self.tombstoneGC.popBatch(&self.outbox)
+        let batch = self.tombstoneGC.popBatch(count: 4 * self.settings.stepLimit, &self.outbox)
         // A register that was written again in the meantime is kept.
         let writes = batch.filter { self.acceptor.acceptedBallot(of: $0) == nil }
             .map { DurableAcceptorWrite.dropped($0) }

@@ -9,8 +9,6 @@ struct TombstoneGC: Sendable {
     ///
     /// If more exist, another collection follows soon.
     static let limit = 4096
-    /// The number of collected tombstones that one step deletes from disk.
-    private static let batchSize = 256
     private static let batchDelay = Duration.milliseconds(20)
     /// The interval between collections while a large backlog of tombstones remains.
     private static let backlogInterval = Duration.seconds(10)
@@ -28,8 +26,8 @@ struct TombstoneGC: Sendable {
     /// The registers that a quorum read found to be empty, although peers still spread their old
     /// records (X3).
     private var absent: Set<RegisterID> = []
-    /// The tokens and versions of the tombstones that were evicted last, in two generations.
-    private var reported: [[RegisterID: (Token, UInt64)]] = [[:], [:]]
+    /// The tokens of the deleted values that were evicted last, in two generations.
+    private var reported: [[RegisterID: Token]] = [[:], [:]]
     /// The holdings that values are bound to and whose key records are being read.
     private var holdingsBeingRead: Set<EntryBoundKeyHolding> = []
 
@@ -57,8 +55,8 @@ struct TombstoneGC: Sendable {
 
     /// Removes and returns the next batch of tombstones to delete from disk, and schedules the
     /// following batch.
-    mutating func popBatch(_ outbox: inout Outbox) -> [RegisterID] {
-        let batch = Array(self.pendingDeletions.suffix(Self.batchSize))
+    mutating func popBatch(count: Int, _ outbox: inout Outbox) -> [RegisterID] {
+        let batch = Array(self.pendingDeletions.suffix(count))
         self.pendingDeletions.removeLast(batch.count)
         if !self.pendingDeletions.isEmpty {
             outbox.setTimer(.deleteTombstones, after: Self.batchDelay)
@@ -75,17 +73,14 @@ struct TombstoneGC: Sendable {
         self.absent.insert(register)
     }
 
-    mutating func recordReported(_ tombstone: EntryRecord, of register: RegisterID) {
+    mutating func recordReported(_ deleted: EntryRecord, of register: RegisterID) {
         if self.reported[0].count >= Self.limit { self.reported = [[:], self.reported[0]] }
-        self.reported[0][register] = (tombstone.token, tombstone.version)
+        self.reported[0][register] = deleted.token
     }
 
     /// Returns whether watchers already know of this deletion, whose tombstone a voter has written back (X1).
     func wasReported(_ record: EntryRecord, of register: RegisterID) -> Bool {
-        record.isEmpty
-            && self.reported.contains { generation in
-                generation[register].map { $0 == (record.token, record.version) } ?? false
-            }
+        record.isEmpty && self.reported.contains { $0[register] == record.token }
     }
 
     /// Records that a holding's key is being read, and returns `false` if that read was already in

@@ -130,6 +130,7 @@ extension Proposals {
         guard let forward = self.forwards.remove(attempt, &outbox) else { return [] }
         var (change, register) = (forward.change, forward.register)
         // Only a higher ballot keeps the change's own proposals from being chosen later.
+        // mutant p9ForwardedReadResolves: PendingChange.Resolution.notApplied
         let resolution =
             chosen.ballot.counter > forward.above
             ? change.resolve(in: chosen, of: register, proposer: self.settings.incarnation)

@@ -54,6 +54,8 @@ extension GuardStateMachine {
                 }
             }
             // mutant g2WithinBudget: requested
+            // mutant g2WithinRequest:
+            //   GuardDeadlines(soft: requested.soft, hard: now.advanced(by: served.session.fencingBudget))
             let deadlines = requested.clamped(to: now.advanced(by: served.session.fencingBudget))
             if self.isTrusted(requested, of: served.session), !now.hasReached(deadlines.hard) {
                 if !served.lease.isValid { self.awaitAddresses(from: now) }

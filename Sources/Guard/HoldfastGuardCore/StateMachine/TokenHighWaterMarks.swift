@@ -23,6 +23,7 @@ struct TokenHighWaterMarks: Hashable, Sendable {
     }
 
     func isUsed(_ name: RunID) -> Bool {
+        // mutant g5FloorCoversEvicted: name.token <= self.highest[ByteEqualString(name.key)] ?? 0
         name.token <= self.highest[ByteEqualString(name.key)] ?? self.floor
     }
 

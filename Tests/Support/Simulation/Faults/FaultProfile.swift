@@ -55,6 +55,8 @@ package enum FaultProfile: String, CaseIterable, Sendable {
     case durations
     /// Hosts are upgraded and rolled back, while the later release writes unknown fields into all records.
     case releases
+    /// All hosts race to create deleted entries and locks, while tombstones are collected every second.
+    case collections
     /// Partitions, with kills that take effect too late.
     ///
     /// This breaks an assumption, so violations are expected.
@@ -114,6 +116,7 @@ package enum FaultProfile: String, CaseIterable, Sendable {
         case .addresses: return Self.addresses(seed)
         case .durations: return Self.durations(seed)
         case .releases: return Self.releases(seed)
+        case .collections: return Self.collections(seed)
         case .undying:
             var settings = Self.short(seed, keys: 1, Self.partitions(_:))
             settings.plan.slowKills = 1
@@ -159,6 +162,30 @@ package enum FaultProfile: String, CaseIterable, Sendable {
         if base == .entries {
             (settings.tombstoneThreshold, settings.tombstoneGCInterval) = (1, .seconds(4))
         }
+        return settings
+    }
+
+    /// Returns the settings of the `collections` profile.
+    ///
+    /// Restarts, cuts and lost announcements make the voters collect different tombstones.
+    private static func collections(_ seed: UInt64) -> SimulationSettings {
+        var random = SeededRandom(seed: seed ^ 0xC011_EC7)
+        var settings = Self.short(seed, keys: 2) { plan in
+            (plan.requests, plan.lockRequests) = (4, random.pick([0.3, 2]))
+            (plan.delay, plan.loss) = (
+                .milliseconds(random.pick([5, 40])), random.pick([0, 0.05])
+            )
+            (plan.duplication, plan.longDelays, plan.longDelay) = (0.02, 0.02, .seconds(1))
+            (plan.agentCrashes, plan.restartDelay) = (6, .milliseconds(random.pick([20, 1500])))
+            (plan.isolations, plan.partialCuts, plan.maximumCutDuration) = (2, 2, .seconds(3))
+        }
+        if seed % 4 == 2 { settings.hostCount = 4 }
+        (settings.entryCount, settings.entryRequestFraction, settings.hasRaces) = (
+            random.pick([8, 24]), 0.9, true
+        )
+        (settings.tombstoneThreshold, settings.tombstoneGCInterval) = (1, .seconds(1))
+        (settings.stepLimit, settings.idleLimit) = (random.pick([1, 64]), random.pick([1, 4096]))
+        settings.rememberedKeyCount = 1
         return settings
     }
 

@@ -128,7 +128,8 @@ struct VoterObserver: Sendable {
         before.forEachRow { row in
             guard now.acceptedBallot(of: row.register) == nil else { return }
             // The source of a takeover is the store, which has every chosen record that is still needed.
-            if configuration.engine != .builtin, let history = checker.registers[row.register],
+            let history = checker.registers[row.register] ?? RegisterHistory()
+            if configuration.engine != .builtin,
                 !history.isChosen(row.accepted.ballot)
                     || history.wasTombstone(row.register, since: row.accepted.ballot)
             {

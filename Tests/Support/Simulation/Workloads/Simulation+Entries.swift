@@ -23,6 +23,9 @@ extension Simulation {
         let host = self.random.below(self.hosts.count)
         let index = self.random.below(self.entries.count)
         let entry = self.entries[index]
+        if self.settings.hasRaces, self.random.chance(0.8) {
+            return self.race(for: entry, mayBind: index % 2 == 1)
+        }
         // Entries with even indices are never bound, so only clients delete their values.
         let bindings = index % 2 == 0 ? EntryLifetimeBindings() : self.drawBindings(host)
         switch self.random.below(10) {
@@ -36,6 +39,32 @@ extension Simulation {
             self.request(.changeEntry(entry, .delete(deletion), within: nil), on: host)
         default: self.request(.readEntry(entry, within: nil), on: host)
         }
+    }
+
+    /// Lets every host read, create or delete an entry, so that it soon has a tombstone again.
+    private mutating func race(for entry: EntryID, mayBind: Bool) {
+        var bindings = EntryLifetimeBindings()
+        if mayBind, self.random.chance(0.2) {
+            bindings.key = self.lastHolding(of: self.random.pick(Self.lockKeys))
+        }
+        let deletion = EntryDeletion(at: WallTime(milliseconds: 0))
+        let isDeleting = self.chosenEntry(entry)?.value != nil || self.random.chance(0.3)
+        for host in self.hosts.indices {
+            if self.random.chance(0.4) {
+                self.request(.readEntry(entry, within: nil), on: host)
+            } else if isDeleting {
+                self.request(.changeEntry(entry, .delete(deletion), within: nil), on: host)
+            } else {
+                self.put(entry, bindings, on: host)
+            }
+        }
+    }
+
+    /// Returns the latest holding of a lock, whose record may have been collected since.
+    private func lastHolding(of key: Key) -> EntryBoundKeyHolding? {
+        let tokens = (self.checker.registers[.key(key)]?.versions ?? []).reversed().lazy
+            .compactMap { (try? KeyRecord(bytes: $0.value))?.holderTokens.last }
+        return tokens.first.map { EntryBoundKeyHolding(key: key, token: $0) }
     }
 
     /// Puts a unique value, so that the checker can tell whether this request took effect.

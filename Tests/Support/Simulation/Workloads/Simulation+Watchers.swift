@@ -68,9 +68,9 @@ extension Simulation {
         }
     }
 
-    /// Occasionally subscribes a random host, in simulations with membership changes.
+    /// Occasionally subscribes a random host, in simulations with membership changes or races.
     mutating func drawSubscriptions() {
-        guard self.plan.memberChanges > 0, self.occurs(30) else { return }
+        guard self.plan.memberChanges > 0 || self.settings.hasRaces, self.occurs(30) else { return }
         self.subscribe(on: self.random.below(self.hosts.count))
     }
 
