@@ -40,7 +40,8 @@ extension Node {
             }
         }
         let entry = EntryID(register).flatMap { self.learner.entries[$0]?.record }
-        if let entry { self.tombstoneGC.recordReported(entry, of: register) }
+        // The token of the real tombstone is unknown.
+        if entry != nil { self.tombstoneGC.recordReported(through: .max, of: register) }
         self.evict([register])
         self.untrackProcess(of: entry)
     }

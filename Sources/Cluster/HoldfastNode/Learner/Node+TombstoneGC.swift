@@ -89,7 +89,7 @@ extension Node {
     mutating func rememberDeletions(of registers: [RegisterID]) {
         for register in registers where self.learner.tombstones.contains(register) {
             guard let record = self.learner.entries[register]?.record else { continue }
-            self.tombstoneGC.recordReported(record, of: register)
+            self.tombstoneGC.recordReported(through: record.token, of: register)
         }
     }
 

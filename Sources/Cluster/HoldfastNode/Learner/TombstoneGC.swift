@@ -26,7 +26,7 @@ struct TombstoneGC: Sendable {
     /// The registers that a quorum read found to be empty, although peers still spread their old
     /// records (X3).
     private var absent: Set<RegisterID> = []
-    /// The tokens of the deleted values that were evicted last, in two generations.
+    /// The highest tokens of the deletions that were evicted last, in two generations.
     private var reported: [[RegisterID: Token]] = [[:], [:]]
     /// The holdings that values are bound to and whose key records are being read.
     private var holdingsBeingRead: Set<EntryBoundKeyHolding> = []
@@ -73,14 +73,14 @@ struct TombstoneGC: Sendable {
         self.absent.insert(register)
     }
 
-    mutating func recordReported(_ deleted: EntryRecord, of register: RegisterID) {
+    mutating func recordReported(through token: Token, of register: RegisterID) {
         if self.reported[0].count >= Self.limit { self.reported = [[:], self.reported[0]] }
-        self.reported[0][register] = deleted.token
+        self.reported[0][register] = token
     }
 
     /// Returns whether watchers already know of this deletion, whose tombstone a voter has written back (X1).
     func wasReported(_ record: EntryRecord, of register: RegisterID) -> Bool {
-        record.isEmpty && self.reported.contains { $0[register] == record.token }
+        record.isEmpty && self.reported.contains { $0[register].map { record.token <= $0 } == true }
     }
 
     /// Records that a holding's key is being read, and returns `false` if that read was already in

@@ -87,7 +87,7 @@ struct LeftoverTombstoneTests {
 
     @Test(
         "X1: Every host reports the deletion once, and the next collection removes the leftover",
-        arguments: [false])
+        arguments: [false, true])
     func leftoverIsCollectedNextTime(knowsValue: Bool) {
         var cluster = self.clusterWithLeftover(knowsValue: knowsValue)
         cluster.run(for: .seconds(8))
