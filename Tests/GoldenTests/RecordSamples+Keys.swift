@@ -141,6 +141,7 @@ extension RecordSamples {
                     expectedEvery: .seconds(3600))
             },
             self.job("cluster-alerts") { $0.alertHooks.clusterDelay = .seconds(120) },
+            self.job("alert-after") { $0.alertHooks.failureCount = 3 },
             self.job("address") {
                 $0.placement.addresses = ["192.0.2.10/24", "2001:db8::a/64"].compactMap(
                     IPPrefix.init)
@@ -266,6 +267,11 @@ extension RecordSamples {
             ),
         ]
         return rules.map { name, rule in self.job("rule-\(name)") { $0.schedule = rule } } + [
+            self.job("accepted-skips") {
+                $0.schedule = rules[0].1
+                $0.schedule?.acceptsSkips = true
+                $0.schedule?.acceptsMisses = true
+            },
             self.schedule("state-minimal") { _ in },
             self.schedule("state") {
                 var run = UnfinishedTick(tick: self.time(2), isManual: true)

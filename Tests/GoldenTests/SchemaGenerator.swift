@@ -188,6 +188,11 @@ struct SchemaGenerator {
                 "The fields of `\(field.path.joined(separator: "."))` in a job definition.")
             self.schemas[name] = .object(omittingNil: schema)
             return [Self.reference(name)]
+        case "mapping of labels":
+            let choices = [string, Self.collection("array", of: string)].map {
+                JSON.object(omittingNil: $0)
+            }
+            return [Self.collection("object", of: ["anyOf": .array(choices)])]
         case "mapping": return [Self.collection("object", of: string)]
         default:
             let strings = [

@@ -110,6 +110,11 @@ struct ReferenceTests {
             let values = try ["\(path[path.count - 1]): \(match.2)", ""].map {
                 try read("{" + command + Self.nest($0, in: path.dropLast()) + "}")
             }
+            // A file that writes these defaults also accepts the ticks that they drop.
+            guard !["schedule.overlap", "schedule.missed"].contains(match.1) else {
+                #expect(values[0] != values[1])
+                continue
+            }
             #expect(values[0] == values[1], "the default of \(match.1) is not \(match.2)")
         }
     }

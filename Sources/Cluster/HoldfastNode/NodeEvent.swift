@@ -177,4 +177,6 @@ package enum RequestedScheduleChange: Hashable, Sendable {
     case pause(for: Duration?, note: String)
     case resume
     case acknowledge(again: Bool)
+    /// Stops the run of one holder, whose status is given. The schedule continues.
+    case stopRun(Nonce, RunStatus)
 }

@@ -4,11 +4,15 @@ package enum Version {
 
     /// Returns whether `release` is the version `minimum` or a later one.
     ///
-    /// A release candidate counts as its release. A component that is not numeric counts as 0.
+    /// A release candidate precedes its release. A component that is not numeric counts as 0. This
+    /// version itself always passes, because it has every feature that it asks for.
     package static func isAtLeast(_ release: String, _ minimum: String) -> Bool {
         func numbers(_ text: String) -> [Int] {
-            text.split(separator: ".").map { Int($0.prefix { $0.isNumber }) ?? 0 }
+            func number(_ part: Substring) -> Int { Int(part.prefix { $0.isNumber }) ?? 0 }
+            let parts = text.split(separator: "-", maxSplits: 1)
+            let candidate = parts.count > 1 ? number(parts[1].drop { !$0.isNumber }) : .max
+            return (parts.first ?? "").split(separator: ".").map(number) + [candidate]
         }
-        return !numbers(release).lexicographicallyPrecedes(numbers(minimum))
+        return release == Self.text || !numbers(release).lexicographicallyPrecedes(numbers(minimum))
     }
 }

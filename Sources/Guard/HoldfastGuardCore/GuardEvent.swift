@@ -26,6 +26,8 @@ package enum GuardEvent: Hashable, Sendable {
     /// `isEmpty` is `true` if no other process of its tree remains. `orphanCount` is the number of
     /// other processes that were seen, some of which may have been exiting.
     case mainExited(slot: Int, RunExit.Status, isEmpty: Bool, orphanCount: UInt32 = 0)
+    /// Only other processes remain of a run that waits for them. They are given with their names.
+    case leftovers(slot: Int, [Int32: String], count: Int)
     /// The run's resource use was measured.
     ///
     /// Each value that is present replaces the previous one.

@@ -175,6 +175,7 @@ package struct GuardStateMachine: Hashable, Sendable {
             self.handleFailedLaunch(slot, at: now) { name in .refused(name, .fenced) }
         case .mainExited(let slot, let status, let isEmpty, let orphanCount):
             self.handleMainExited(slot, status, isEmpty: isEmpty, orphanCount, at: now)
+        case .leftovers(let slot, let names, let count): self.handleLeftovers(slot, names, count)
         case .measured(let slot, let usage): self.handleMeasured(slot, usage)
         case .untaggedProcessKilled: self.handleUntaggedProcessKilled()
         case .runner(let slot, let report): self.receive(report, from: slot, at: now)

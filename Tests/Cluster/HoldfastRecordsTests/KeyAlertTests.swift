@@ -100,6 +100,43 @@ struct KeyAlertTests {
         #expect(alertKind(.seconds(1001), []) == nil)
     }
 
+    @Test("C7: A tick that has not run makes its job overdue, unless somebody has asked for that")
+    func unrunTick() {
+        func isOverdue(_ outcomes: [TickOutcome], _ change: (inout KeyRecord) -> Void = { _ in })
+            -> Bool
+        {
+            Self.scheduled(outcomes, change).unrunTickAlert(at: Self.now)?.kind == .overdue
+        }
+        let skipped = TickOutcome(Fixture.time(910_000), .skipped(.overlap))
+        let missed = TickOutcome(Fixture.time(910_000), .missed(.noHost))
+        // The long run is recorded after the tick that it has displaced.
+        #expect(isOverdue([skipped]) && isOverdue([skipped, Self.tick(.exited(code: 0))]))
+        #expect(isOverdue([missed]))
+        #expect(!isOverdue([skipped, Self.tick(.exited(code: 0), at: 920_000)]))
+        #expect(!isOverdue([TickOutcome(Fixture.time(910_000), .missed(.paused))]))
+        #expect(!isOverdue([skipped]) { $0.job?.spec.schedule?.acceptsSkips = true })
+        #expect(!isOverdue([missed]) { $0.job?.spec.schedule?.acceptsMisses = true })
+        #expect(isOverdue([missed]) { $0.job?.spec.schedule?.acceptsSkips = true })
+        #expect(!isOverdue([skipped]) { $0.job?.spec.alertHooks.expectedEvery = .seconds(9000) })
+        #expect(!isOverdue([skipped]) { $0.schedule?.since = Fixture.time(950_000) })
+    }
+
+    @Test("An alert can wait for several failures in a row")
+    func failuresInARow() {
+        let (good, bad) = (Self.tick(.exited(code: 0)), Self.tick(.exited(code: 1)))
+        #expect(Self.scheduled([bad, good, bad]).alert(at: Self.now, afterFailures: 2) == nil)
+        #expect(
+            Self.scheduled([good, bad, bad]).alert(at: Self.now, afterFailures: 2)?.kind == .failed)
+        var service = Fixture.defined {
+            ($0.lastOutcome, $0.restarts) = (
+                Fixture.runOutcome(5, .exited(code: 3), .spontaneous), 1
+            )
+        }
+        #expect(service.alert(at: Self.now, afterFailures: 2)?.kind != .restarting)
+        service.restarts = 2
+        #expect(service.alert(at: Self.now, afterFailures: 2)?.kind == .restarting)
+    }
+
     @Test("The end of a pause still counts after the ticks of the pause are decided")
     func overdueAfterPause() {
         let paused = Self.scheduled([]) {

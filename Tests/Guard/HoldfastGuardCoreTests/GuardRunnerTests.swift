@@ -111,6 +111,24 @@ struct GuardRunnerTests {
         #expect(frozen.children[0]?.requests == [] && frozen.children[0]?.isKilled == true)
     }
 
+    @Test("A run that only waits for leftovers names them, also to the next agent")
+    func leftoversAreNamed() throws {
+        var simulated = Self.launched(hasPlan: false) { $0.waitsForOrphans = true }
+        let leftovers = GuardEvent.leftovers(slot: 0, [200: "gpg-agent"], count: 2)
+        simulated.receive(leftovers)
+        #expect(simulated.popReports() == [])
+        simulated.receive(.mainExited(slot: 0, .exited(code: 0), isEmpty: false))
+        for _ in 0..<2 { simulated.receive(leftovers) }
+        let reports = simulated.popReports()
+        guard reports.count == 1, case .status(_, let status) = reports[0] else {
+            Issue.record("the guard reports \(reports)")
+            return
+        }
+        #expect(status.isReady && status.text?.contains("gpg-agent (pid 200) and 1 more") == true)
+        simulated.receive(.agentConnected)
+        #expect(simulated.reports.contains(reports[0]))
+    }
+
     @Test("G19: A run does not outlive the runner that supervised it")
     func runnerDies() throws {
         var simulated = Self.launched { $0.waitsForOrphans = true }

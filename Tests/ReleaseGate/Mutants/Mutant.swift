@@ -618,6 +618,8 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c7TicksStartAtApply
     /// Missed ticks are dropped without a recorded outcome.
     case c7MissedTickIsRecorded
+    /// A tick that is skipped because of the previous run is not a problem.
+    case c7SkippedTickIsReported
     /// A tick that was lost with its host runs again, regardless of the job's policy.
     case c7LostTickObeysPolicy
     /// Each host uses its own wall clock instead of the cluster time.

@@ -8,6 +8,7 @@ extension MutationTest {
         [
             Self.randomized(.schedules, .c7TickAfterLast, violates: [.oneOutcomePerTick]),
             Self.randomized(.schedules, .c7MissedTickIsRecorded, violates: [.oneOutcomePerTick]),
+            Self.randomized(.schedules, .c7SkippedTickIsReported, violates: [.oneOutcomePerTick]),
             Self.randomized(
                 .schedules, .c7LostTickObeysPolicy, violates: [.oneOutcomePerTick]),
             Self.tickScenario(

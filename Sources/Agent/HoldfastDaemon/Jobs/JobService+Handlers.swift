@@ -19,8 +19,11 @@ extension JobService {
                 self.start($0[.key], wait: $0[.wait], auditor: $0.auditor, self.reply(to: $0)))
         }
         router.handle(.stopJob) {
-            $0.cancelOnDisconnect(
-                self.stop($0[.key], wait: $0[.wait], auditor: $0.auditor, self.reply(to: $0)))
+            let (key, wait, reply) = ($0[.key], $0[.wait], self.reply(to: $0))
+            guard let token = $0[.stoppedRun] else {
+                return $0.cancelOnDisconnect(self.stop(key, wait: wait, auditor: $0.auditor, reply))
+            }
+            $0.cancelOnDisconnect(self.stop(run: token, of: key, wait: wait, $0.auditor, reply))
         }
         router.handle(.moveJob) {
             $0.cancelOnDisconnect(

@@ -395,6 +395,46 @@ final class JobService {
         return completion.cancel
     }
 
+    /// Stops one run of a scheduled job and waits for its exit, unless it has already ended.
+    func stop(
+        run token: Token, of key: Key, wait: Duration?, _ auditor: Auditor,
+        _ completion: @escaping ReplyHandler<KeyDocument>
+    ) -> Cancellation {
+        let completion = CancellableReply(completion)
+        let summary = "cannot stop the run of '\(key)'"
+        func finish(_ response: NodeResponse) {
+            self.completeChange(
+                key, response, "stop", wait: wait, until: { $0.token != token }, completion)
+        }
+        func refuse(_ why: String, _ next: String, _ exit: ExitStatusCode) {
+            completion(
+                .failure(
+                    APIFailure(status: 409, summary: summary, why: why, next: next, exit: exit)))
+        }
+        self.node.request(.read(key)) { response in
+            guard case .chosen(let record) = response else {
+                return completion(.failure(self.context.readFailure(summary, response)))
+            }
+            guard let record, record.isInUse else {
+                return completion(.failure(self.context.unknownKey(key)))
+            }
+            guard record.isScheduled else {
+                return refuse(
+                    "the job has no schedule", "use 'holdfast restart' or a plain 'holdfast stop'",
+                    .badData)
+            }
+            guard let holder = record.holder, record.token == token else { return finish(response) }
+            guard let status = holder.status else {
+                return refuse("the run has no process yet", "try again in a moment", .temporary)
+            }
+            self.node.request(.change(key, .schedule(.stopRun(holder.nonce, status)))) {
+                auditor.record("stop --keep-schedule", of: key, $0)
+                finish($0)
+            }
+        }
+        return completion.cancel
+    }
+
     /// Waits for the run that a change has stopped.
     ///
     /// The reply names a host only while that run lasts, even if another client has already started the next.

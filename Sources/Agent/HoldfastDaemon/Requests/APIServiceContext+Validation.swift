@@ -22,6 +22,7 @@ extension APIServiceContext {
                     next: "choose another job name; nothing was changed", exit: .badData)
             }
         }
+        if let failure = self.outdatedHostFailure(for: jobs) { return failure }
         guard jobs.contains(where: { $1.port != nil || !$1.placement.addresses.isEmpty }) else {
             return self.sequenceKindConflict(in: jobs)
         }
@@ -32,6 +33,27 @@ extension APIServiceContext {
             .compactMap { key in cache.keys[key]?.record.mark?.target?.spec.map { (key, $0) } }
         return self.portConflict(of: jobs, staged) ?? self.addressConflict(of: jobs, staged)
             ?? self.sequenceKindConflict(in: jobs)
+    }
+
+    /// Returns an error if a job has a setting that the release of another host does not know.
+    private func outdatedHostFailure(for jobs: [(Key, JobSpec)]) -> APIFailure? {
+        let cache = self.node.cache
+        for (key, job) in jobs {
+            guard let (setting, release) = job.newestSetting,
+                let host = cache.hosts.first(where: {
+                    cache.sessions[$0].map { !Version.isAtLeast($0.record.release, release) }
+                        == true
+                        && $0 != cache.host
+                })
+            else { continue }
+            return APIFailure(
+                status: 409, summary: "cannot apply job '\(key)'",
+                why: "\(setting) needs Holdfast \(release), and \(host) has an earlier version",
+                next:
+                    "upgrade or remove that host, or leave the setting out until then; nothing was changed",
+                exit: .badData)
+        }
+        return nil
     }
 
     /// Returns an error if a job cannot have its floating address in this cluster.

@@ -160,6 +160,7 @@ final class ScheduleService {
             case .pause: "pause"
             case .resume: "resume"
             case .acknowledge: "acknowledge"
+            case .stopRun: "stop"
             }
         self.node.request(.change(key, .schedule(change))) { response in
             switch response {

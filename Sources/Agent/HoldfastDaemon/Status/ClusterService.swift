@@ -170,13 +170,18 @@ final class ClusterService {
             .filter { $0.record.recentExitTimes.count > 1 || !$0.record.shouldRun }.map(\.key)
         let problems = diagnosis.problems
         var failures: [(Key, RunOutcome)] = []
+        var overdue: [(Key, String)] = []
         for (key, cached) in cache.keys
         where !isLocalOnly || cached.record.holder?.session.host == self.hostInfo.host {
             guard countsJobs || cached.record.lastOutcome.map(Self.hasNotableCause) == true,
                 cached.record.isListed(key)
             else { continue }
             let phase = builder.phase(key, cached.record)
-            let hasFailure = builder.failure(key, cached.record) != nil
+            let failure = builder.failure(key, cached.record)
+            let hasFailure = failure != nil
+            if let failure, failure.kind == .overdue, !diagnosis.blockedSchedules.contains(key) {
+                overdue.append((key, failure.text))
+            }
             // A frozen lock holder does not count as a paused job.
             let isHeld = cached.record.lock != nil && phase == .frozen
             Self.count(isHeld ? .locked : .init(phase: phase, hasFailure: hasFailure), in: &jobs)
@@ -196,7 +201,8 @@ final class ClusterService {
             session: Self.session(status),
             containment: status.containment?.description ?? "no guard", users: self.hostInfo.users,
             warnings: self.warnings(status) + diagnosis.warnings + self.loopLagWarnings(now)
-                + Self.warnings(about: failures) + Self.dependencyWarnings(cache)
+                + Self.warnings(about: failures) + Self.warnings(aboutOverdue: overdue)
+                + Self.dependencyWarnings(cache)
                 + Self.drainWarnings(cache, at: now),
             jobs: jobs,
             loop: StatusDocument.LeaseLoop(longestWaitSeconds: self.node.loopLag.longest.inSeconds),
@@ -269,6 +275,15 @@ final class ClusterService {
         let rest = MembershipFormatter.count(failures.count - shown.count, "more job")
         return shown.map { "job '\($0)' ended on \($1.session.host): \($1.explanation ?? "")" }
             + (failures.count > shown.count ? ["\(rest) ended abnormally; run 'holdfast ps'"] : [])
+    }
+
+    private static func warnings(aboutOverdue jobs: [(Key, String)]) -> [String] {
+        let shown = jobs.sorted { $0.0 < $1.0 }.prefix(Self.maxFailureWarnings)
+        let rest = jobs.count - shown.count
+        return shown.map { "job '\($0)': \($1); see 'holdfast why \(shell: $0)'" }
+            + (rest > 0
+                ? ["overdue: \(MembershipFormatter.count(rest, "more job")); run 'holdfast ps'"]
+                : [])
     }
 
     private static func count(

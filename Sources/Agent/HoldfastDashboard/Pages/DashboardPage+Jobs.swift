@@ -240,8 +240,13 @@ extension DashboardPage {
         }
         let isPaused = timer?.state == .paused
         let run = self.button("run-now", "Run now", for: job.key, question: "Run \(job.key) now?")
+        let end = job.token.map {
+            self.button(
+                "stop-run", "End run", for: job.key, detail: "\($0)",
+                question: "End this run of \(job.key)? Its schedule continues.")
+        }
         // A manual run would bypass the dependency for which a tick waits.
-        return (job.host == nil && job.waitingFor == nil ? run : [])
+        return (end ?? (job.waitingFor == nil ? run : []))
             + self.button(
                 isPaused ? "resume" : "pause", isPaused ? "Resume" : "Pause", for: job.key)
             + stop

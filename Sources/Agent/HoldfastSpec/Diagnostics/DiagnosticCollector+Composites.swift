@@ -28,7 +28,9 @@ extension DiagnosticCollector {
     }
 
     /// Parses a mapping of labels and returns them sorted by name.
-    mutating func parseLabels(_ node: YAMLNode?, of field: String) -> [Located<Label>] {
+    mutating func parseLabels(_ node: YAMLNode?, of field: String, allowsHostList: Bool = false)
+        -> [Located<Label>]
+    {
         guard let node else { return [] }
         let pairs = self.parseMapping(node, of: field)
         guard pairs.count <= Limits.labelCount else {
@@ -38,10 +40,22 @@ extension DiagnosticCollector {
         var result: [Located<Label>] = []
         for (name, value) in pairs {
             self.checkLabelName(name)
-            guard let text = self.parseString(value, of: name.value) else { continue }
-            result.append(
-                Located(
-                    value: Label(name: name.value, value: text.value), position: text.position))
+            var values = [value]
+            if allowsHostList, name.value == "host", case .sequence(let items) = value.content {
+                values = items
+                if items.isEmpty || items.count + pairs.count - 1 > Limits.labelCount {
+                    self.report(
+                        value.position,
+                        "'host' must list 1 to \(Limits.labelCount - pairs.count + 1) hosts")
+                    continue
+                }
+            }
+            for value in values {
+                guard let text = self.parseString(value, of: name.value) else { continue }
+                let label = Label(name: name.value, value: text.value)
+                guard !result.contains(where: { $0.value == label }) else { continue }
+                result.append(Located(value: label, position: text.position))
+            }
         }
         return result.sorted { $0.value < $1.value }
     }

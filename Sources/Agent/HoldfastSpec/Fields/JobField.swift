@@ -50,6 +50,7 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
     case logs
     case onFailure = "on_failure"
     case onRecovery = "on_recovery"
+    case alertAfter = "alert_after"
     case expect
 
     var codec: JobFieldCodec {
@@ -98,6 +99,7 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
         case .logs: .logs
         case .onFailure: .alertHook(self, \.onFailure)
         case .onRecovery: .alertHook(self, \.onRecovery)
+        case .alertAfter: .alertAfter
         case .expect: .expect
         }
     }
@@ -122,6 +124,7 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
         "args": .synonymFor("command"), "cwd": .synonymFor("directory"),
         "workdir": .synonymFor("directory"),
         "working_directory": .synonymFor("directory"), "cron": .synonymFor("schedule"),
+        "image": .belongs(under: "container"),
         "placement": .synonymFor("hosts"), "labels": .synonymFor("hosts"),
         "log": .synonymFor("logs"),
         "renumbered": .belongs(under: "number"), "sequence": .synonymFor("number"),

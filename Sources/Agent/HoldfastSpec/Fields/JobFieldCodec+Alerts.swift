@@ -1,7 +1,7 @@
 internal import HoldfastCore
 internal import HoldfastRecords
 
-/// The codecs for a job's alert settings: `on_failure`, `on_recovery` and `expect`.
+/// The codecs for a job's alert settings: `on_failure`, `on_recovery`, `alert_after` and `expect`.
 extension JobFieldCodec {
     /// Returns the codec for an alert hook, whose value is a list of arguments or a shell script.
     static func alertHook(
@@ -17,6 +17,18 @@ extension JobFieldCodec {
                 let command = spec.alertHooks[keyPath: path]
                 return command.isEmpty ? nil : .command(command)
             }, expandsInstance: true, overrides: [field])
+    }
+
+    static var alertAfter: Self {
+        Self(
+            read: { node, job, diagnostics in
+                let count = diagnostics.parseInteger(
+                    node, of: "alert_after", in: 1...Int64(Limits.alertFailureCount))
+                job.spec.alertHooks.failureCount = UInt32(count ?? 1)
+            },
+            write: { spec, _ in
+                spec.alertHooks.failureCount > 1 ? .plain("\(spec.alertHooks.failureCount)") : nil
+            })
     }
 
     /// The codec for `expect`.

@@ -46,10 +46,15 @@ extension JobFieldCodec {
     private static func readHosts(
         _ node: YAMLNode, _ job: inout JobParser, _ diagnostics: inout DiagnosticCollector
     ) {
+        if case .sequence = node.content {
+            return diagnostics.report(
+                node.position, "'hosts' must be a mapping, not a list",
+                didYouMean: "'hosts: {require: {host: [NAME, …]}}'")
+        }
         let hosts = YAMLFieldTable(
             node, of: "hosts", known: ["require", "prefer", "spread"], &diagnostics)
         func labels(_ name: String) -> [Label] {
-            let labels = diagnostics.parseLabels(hosts[name], of: name)
+            let labels = diagnostics.parseLabels(hosts[name], of: name, allowsHostList: true)
             for label in labels { diagnostics.checkLabelValue(label) }
             return labels.map(\.value)
         }
@@ -66,7 +71,12 @@ extension JobFieldCodec {
 
     private static func yaml(of placement: Placement) -> YAMLNode? {
         func mapping(_ labels: [Label]) -> YAMLNode? {
-            labels.isEmpty ? nil : .mapping(labels.map { ($0.name, .string($0.value)) })
+            let groups = Dictionary(grouping: labels, by: \.name).sorted { $0.key < $1.key }
+            let pairs = groups.map { name, labels -> (String, YAMLNode) in
+                let values = labels.map { YAMLNode.string($0.value) }
+                return (name, values.count > 1 ? .list(values) : values[0])
+            }
+            return pairs.isEmpty ? nil : .mapping(pairs)
         }
         return .mapping(omittingNil: [
             ("require", mapping(placement.require)), ("prefer", mapping(placement.prefer)),
@@ -84,7 +94,8 @@ extension Placement {
     /// - Returns: `nil` if every setting has an effect.
     mutating func removeIneffectiveSettings(of key: Key, isService: Bool) -> String? {
         var problem: String?
-        let required = Set(self.require.map(\.name))
+        var required = Set(self.require.map(\.name))
+        if self.requiredHosts.count > 1 { required.remove("host") }
         if let label = self.prefer.first(where: {
             required.contains("host") || required.contains($0.name)
         }) {

@@ -11,7 +11,7 @@ extension JobFieldCodec {
     ]
     /// The job fields that are not allowed in a queue.
     static let disallowedInQueues: [JobField] = [
-        .number, .port, .socket, .start, .schedule, .restart, .expect,
+        .number, .port, .socket, .start, .schedule, .restart, .expect, .alertAfter,
         .reload, .pidFile, .dependsOn, .runtimeDirectory, .clusterAlerts, .extraPorts, .address,
     ]
 

@@ -42,7 +42,7 @@ extension JobsFile {
                 add(.shell, "'holdfast signal' \(problem)")
             }
             if !spec.plan[.state].isEmpty,
-                !spec.placement.require.contains(where: { $0.name == "host" })
+                spec.placement.requiredHosts.count != 1
             {
                 add(
                     .stateDirectory,

@@ -41,9 +41,11 @@ extension JobSchedule {
             fields.append(("between", .string(window.text)))
         }
         if let until { fields.append(("until", instant(until))) }
-        if self.missed != defaults.missed { fields.append(("missed", self.missed.yaml)) }
+        if self.missed != defaults.missed || self.acceptsMisses {
+            fields.append(("missed", self.missed.yaml))
+        }
         switch self.overlap {
-        case .skip: break
+        case .skip: if self.acceptsSkips { fields.append(("overlap", .plain("skip"))) }
         case .replace: fields.append(("overlap", .plain("replace")))
         case .queue(let count, let age):
             fields.append(

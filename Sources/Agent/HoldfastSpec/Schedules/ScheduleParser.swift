@@ -96,6 +96,8 @@ struct ScheduleParser {
         self.parseBounds(&schedule, rules, &diagnostics)
         schedule.missed = self.parseMissedPolicy(&diagnostics)
         schedule.overlap = self.parseOverlapPolicy(&diagnostics)
+        schedule.acceptsSkips = self.table["overlap"] != nil && schedule.overlap == .skip
+        schedule.acceptsMisses = self.table["missed"] != nil && schedule.missed.run == .none
         schedule.onLost = self.parseLostTickPolicy(&diagnostics)
         schedule.retries = self.parseRetryPolicy(&diagnostics)
         schedule.timeout = self.parseDuration("timeout", from: .seconds(1), &diagnostics)

@@ -85,7 +85,7 @@ extension AnyEndpoint {
     package static let stopJob = Endpoint(
         .post, "/v1/keys/{key}/stop", permission: .write,
         summary: "Stop a job and wait until it has stopped. Its definition is kept.",
-        parameters: [.key, .wait], response: .json(KeyDocument.self))
+        parameters: [.key, .stoppedRun, .wait], response: .json(KeyDocument.self))
 
     package static let restartJob = Endpoint(
         .post, "/v1/keys/{key}/restart", permission: .write, summary: "Restart a job.",
@@ -194,6 +194,8 @@ extension AnyParameter {
     package static let logHost: Parameter<HostName?> = identifier(
         "host", "Only output from the named host.", HostName.init)
     package static let run = unsigned("run", "Only the run with this fencing token.")
+    package static let stoppedRun = unsigned(
+        "run", "Stop only the run with this fencing token, and keep the job's schedule.")
     package static let throughRun = unsigned(
         "through", "With `run`: include later runs up to this fencing token.")
     package static let logsFrom: Parameter<WallTime?> = time(

@@ -299,7 +299,13 @@ public struct KeyDocument: Codable, Sendable {
     public var hasFailed: Bool { self.state == .failed }
 
     /// The state for messages, followed by the phase if that differs, as in "failed (backoff)".
+    ///
+    /// A job that has a run is described by that run, as in "running (overdue)".
     package var stateText: String {
+        if self.hasFailed, [.starting, .running].contains(self.phase) {
+            let problem = self.failure?.kind == .overdue ? "overdue" : "after a failure"
+            return "\(self.phase.rawValue) (\(problem))"
+        }
         // A queue that accepts tasks has no step of a lifecycle to report.
         let isPlain = self.state == self.phase || self.tasks != nil && self.phase == .scheduled
         return self.state.rawValue + (isPlain ? "" : " (\(self.phase.rawValue))")

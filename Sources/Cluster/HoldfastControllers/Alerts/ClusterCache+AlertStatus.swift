@@ -19,9 +19,11 @@ extension ClusterCache {
             }
             return self.clusterStatuses(job.spec, at: time)
         }
-        let alert = self.currentAlert(of: key, record, candidates, at: now).map {
-            settings.explain($0, key, record, self)
-        }
+        let count = job.spec.alertHooks.failureCount
+        let alert = self.currentAlert(of: key, record, candidates, at: now, afterFailures: count)
+            .map {
+                settings.explain($0, key, record, self)
+            }
         // P20: an unreadable task may still have failed.
         let isHealthy = record.isHealthy(at: time) && self.firstUnreadable(inQueue: key) == nil
         var status = self.status(of: key, job.spec, alert, isHealthy: isHealthy)

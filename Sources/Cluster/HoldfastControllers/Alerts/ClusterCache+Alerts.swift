@@ -26,9 +26,11 @@ extension ClusterCache {
     /// Returns the alert that the record of a job, or of a queue's tasks, shows.
     ///
     /// Every user may read its text, so it names no task.
-    package func alert(of key: Key, _ record: KeyRecord, at time: WallTime) -> KeyAlert? {
+    package func alert(
+        of key: Key, _ record: KeyRecord, at time: WallTime, afterFailures count: UInt32 = 1
+    ) -> KeyAlert? {
         guard record.job?.spec.queue != nil else {
-            var alert = record.alert(at: time)
+            var alert = record.alert(at: time, afterFailures: count)
             if alert?.kind == .waiting,
                 let dependency = self.unmetDependency(of: key, record, at: time)
             {

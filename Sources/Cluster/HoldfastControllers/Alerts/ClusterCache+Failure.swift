@@ -10,14 +10,17 @@ extension ClusterCache {
     /// Returns the condition that `on_failure` reports for a job or queue.
     ///
     /// `candidates` are the hosts that accept jobs, or `nil` if this host does not know them all.
+    /// Fewer than `count` failures in a row are ignored.
     func currentAlert(
         of key: Key, _ record: KeyRecord, _ candidates: [PlacementOrder.Candidate]?,
-        at now: EventTime
+        at now: EventTime, afterFailures count: UInt32 = 1
     ) -> KeyAlert? {
-        let alert = self.alert(of: key, record, at: self.clusterTime(at: now))
+        let time = self.clusterTime(at: now)
+        let alert = self.alert(of: key, record, at: time, afterFailures: count)
         guard alert == nil || alert?.kind == .waiting else { return alert }
         // The record shows that a job waits, but not why.
-        return self.derivedAlert(of: key, record, candidates, at: now) ?? alert
+        return self.derivedAlert(of: key, record, candidates, at: now)
+            ?? record.unrunTickAlert(at: time) ?? alert
     }
 
     /// Returns whether a tick waits for that of another job, and that is not a failure of its own.

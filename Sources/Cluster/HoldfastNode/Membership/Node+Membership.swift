@@ -277,7 +277,7 @@ extension Node {
 
     /// Records `key` as this host's key, which revokes all earlier keys (M17).
     mutating func rekey(_ key: Identifier128, _ id: RequestID) {
-        if let refusal = self.refusal(toUseFeatureOf: "1.0.0") {
+        if let refusal = self.refusal(toUseFeatureOf: "1.0.0-rc1") {
             // Without a quorum, an agent that has restarted cannot know the releases of its peers.
             let lacksQuorum = self.knowsPeerLiveness && !self.quorumHistory.isAvailable
             return lacksQuorum

@@ -243,6 +243,10 @@ extension RequestedJobChange {
                         WallTime(
                             milliseconds: now.milliseconds + $0.wholeNanoseconds / 1_000_000)
                     }, note: note, request: nonce, at: now))
+        case .schedule(.stopRun(let holder, let status)):
+            .started(
+                nonce: holder, processID: status.processID, at: now, isReady: status.isReady,
+                text: status.text, isStopping: true)
         case .schedule(.resume): .schedule(.resume(request: nonce, at: now))
         case .schedule(.acknowledge(let again)):
             .schedule(.acknowledge(again: again, request: nonce, at: now))

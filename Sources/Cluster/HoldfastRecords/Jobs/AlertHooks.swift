@@ -11,6 +11,8 @@ package struct AlertHooks: Hashable, Sendable {
     @ByteEqual package var onRecovery: [String]
     /// The time without a successful run after which the job counts as failing.
     package var expectedEvery: Duration?
+    /// The number of failures in a row after which `onFailure` runs.
+    package var failureCount: UInt32 = 1
     /// How long a cluster problem must last before it is reported.
     ///
     /// It is set only in the `cluster_alerts` section.
@@ -40,7 +42,7 @@ package struct KeyAlert: Hashable, Sendable {
         case lost = 4
         /// The job or task is held, and does not run until an operator releases it.
         case held = 5
-        /// The job has had no successful run for longer than expected.
+        /// The job has had no successful run for longer than expected, or its latest tick has not run.
         case overdue = 6
         /// The job should be running but is not, or the cluster has a problem.
         ///
@@ -81,7 +83,9 @@ package struct KeyAlert: Hashable, Sendable {
 
 extension KeyRecord {
     /// Returns the job's current problem, or `nil` if no problem is known.
-    package func alert(at now: WallTime) -> KeyAlert? {
+    ///
+    /// Fewer than `count` failures in a row are ignored, if another run will follow.
+    package func alert(at now: WallTime, afterFailures count: UInt32 = 1) -> KeyAlert? {
         guard let job = self.job, job.isWanted else { return nil }
         if let held = self.schedule?.held {
             return KeyAlert(
@@ -96,17 +100,19 @@ extension KeyRecord {
         if job.spec.schedule == nil, let lastOutcome {
             switch lastOutcome.status {
             case .failed where self.idleReason == .finished: return self.alert(.failed, lastOutcome)
-            case .failed where self.restarts > 0 && !self.isStable(at: now):
+            case .failed where self.restarts >= count && !self.isStable(at: now):
                 return self.alert(.restarting, lastOutcome)
             case .interrupted where self.idleReason == .finished,
-                .interrupted where lastOutcome.termination == .lost && !self.isStable(at: now):
+                .interrupted
+            where lastOutcome.termination == .lost && !self.isStable(at: now)
+                && max(self.losses, 1) >= count:
                 var alert = self.alert(.lost, lastOutcome)
                 if self.losses > 1 { alert.text += " \(self.losses) times in a row" }
                 return alert
             case .succeeded, .failed, .interrupted, .none: break
             }
         } else if job.spec.schedule != nil, let result = self.lastTickResult,
-            result.status == .failed || result.status == .interrupted
+            result.status == .failed || result.status == .interrupted, self.hasFailedTicks(count)
         {
             return KeyAlert(
                 result.status == .failed ? .failed : .lost, token: result.token, host: result.host,
@@ -149,6 +155,18 @@ extension KeyRecord {
             .flatMap { if case .ended(let result) = $0.kind { result } else { nil } }
     }
 
+    /// Returns whether the last `count` runs have failed, or all that the history still has.
+    private func hasFailedTicks(_ count: UInt32) -> Bool {
+        var remaining = count
+        for outcome in (self.schedule?.outcomes ?? []).reversed() {
+            guard case .ended(let result) = outcome.kind, result.status != .none else { continue }
+            guard result.status != .succeeded else { return false }
+            remaining -= 1
+            if remaining == 0 { return true }
+        }
+        return self.schedule?.trimmedThrough != nil
+    }
+
     /// Returns the time until which the schedule runs no ticks, because the clock was set back
     /// (C7).
     ///
@@ -189,6 +207,37 @@ extension KeyRecord {
         return KeyAlert(
             .overdue, token: self.lastOutcome?.token ?? 0, host: nil,
             "no successful run for more than \(DurationFormat.format(interval))")
+    }
+
+    /// Returns an alert if the latest tick has not run, and neither the file nor an operator has asked for that (C7).
+    ///
+    /// It lasts until a later run has ended, so a job whose runs are always too long does not flap.
+    package func unrunTickAlert(at now: WallTime) -> KeyAlert? {
+        guard let state = self.schedule, let job, job.isWanted, let schedule = job.spec.schedule,
+            job.spec.alertHooks.expectedEvery == nil, state.pause(at: now) == nil
+        else { return nil }
+        // A clock that was ahead may have left outcomes in the future.
+        let past = state.outcomes.lazy.filter { $0.last <= max(now, state.decidedThrough) }
+        guard let latest = past.max(by: { $0.last < $1.last }), latest.last > state.since else {
+            return nil
+        }
+        let fate: String
+        switch latest.kind {
+        case .skipped(let reason) where [.overlap, .queueFull].contains(reason):
+            // mutant c7SkippedTickIsReported: false
+            guard schedule.overlap == .skip, !schedule.acceptsSkips else { return nil }
+            fate = "skipped, because \(reason.text)"
+        case .missed(let reason) where ![.paused, .stopped].contains(reason):
+            guard schedule.missed.run == .none, !schedule.acceptsMisses else { return nil }
+            fate = "missed, because \(reason.text)"
+        case .skipped, .missed, .ended, .redefined: return nil
+        }
+        let first = TimestampFormat.format(latest.first, zone: .utc)
+        let ticks =
+            latest.count > 1
+            ? "\(latest.count) ticks since \(first) were" : "the tick at \(first) was"
+        return KeyAlert(
+            .overdue, token: self.lastOutcome?.token ?? 0, host: nil, "overdue: \(ticks) \(fate)")
     }
 
     /// Returns whether an operator has paused the job, which suppresses its alerts.

@@ -8,6 +8,8 @@ extension Limits {
     package static let jobBytes = 192 * 1024
     /// The maximum number of jobs in `depends_on`.
     package static let dependencyCount = 64
+    /// The maximum of `alert_after`, which the default history of a schedule covers.
+    package static let alertFailureCount: UInt32 = 20
 }
 
 extension JobSpec {
@@ -17,6 +19,17 @@ extension JobSpec {
         writer.write(self)
         var reader = ByteReader(writer.bytes)
         return writer.bytes.count <= Limits.jobBytes && (try? reader.jobSpec()) != nil
+    }
+
+    /// A setting that earlier releases do not know, with the first release that does.
+    package var newestSetting: (name: String, release: String)? {
+        let settings = [
+            ("an explicit 'overlap: skip'", self.schedule?.acceptsSkips == true),
+            ("an explicit 'missed: none'", self.schedule?.acceptsMisses == true),
+            ("'alert_after'", self.alertHooks.failureCount > 1),
+            ("a list of hosts", self.placement.requiredHosts.count > 1),
+        ]
+        return settings.first(where: \.1).map { ($0.0, "1.0.0-rc3") }
     }
 
     /// The optional fields of a job, which follow its command.
@@ -102,6 +115,9 @@ extension JobSpec {
         .init(
             47, .addresses, default: [], get: { $0.placement.addresses },
             set: { $0.placement.addresses = $1 }),
+        .init(
+            48, .integer(in: 1...Limits.alertFailureCount), default: 1,
+            get: { $0.alertHooks.failureCount }, set: { $0.alertHooks.failureCount = $1 }),
     ]
 }
 

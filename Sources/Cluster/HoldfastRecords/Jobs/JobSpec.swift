@@ -160,11 +160,15 @@ package struct Placement: Hashable, Sendable {
         case zone = 3
     }
 
+    /// The labels that a host must have. Of several labels `host`, it must have one.
     package var require: [Label]
     package var prefer: [Label]
     package var spread: Spread
     /// The job's floating addresses in ascending order, which only some hosts can have (G30).
     package var addresses: [IPPrefix] = []
+
+    /// The names of the only hosts that may run the job, if `require` names any.
+    package var requiredHosts: [String] { self.require.filter { $0.name == "host" }.map(\.value) }
 
     /// Whether every host is eligible.
     package var isUnrestricted: Bool { self.require.isEmpty && self.addresses.isEmpty }

@@ -135,7 +135,10 @@ package enum PlacementOrder {
 
     /// Returns whether the candidate has all the labels that a job requires, and can have its address.
     package static func isEligible(_ candidate: Candidate, _ placement: Placement) -> Bool {
-        placement.require.allSatisfy { Self.hasLabel(candidate, $0) }
+        placement.require.allSatisfy {
+            Self.hasLabel(candidate, $0)
+                || $0.name == "host" && placement.requiredHosts.contains(candidate.host.text)
+        }
             && (placement.addresses.isEmpty
                 || AddressOffer(candidate.labels).refusal(of: placement.addresses) == nil)
     }

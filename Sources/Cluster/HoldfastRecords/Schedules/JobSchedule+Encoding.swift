@@ -74,6 +74,8 @@ extension JobSchedule {
             16, .integer(in: 1...UInt32(Limits.keptTickCount)), default: 20,
             get: { $0.historyLimit }, set: { $0.historyLimit = $1 }),
         .init(17, .duration, get: { $0.lateThreshold }, set: { $0.lateThreshold = $1 }),
+        .init(18, .bool, default: false, get: { $0.acceptsSkips }, set: { $0.acceptsSkips = $1 }),
+        .init(19, .bool, default: false, get: { $0.acceptsMisses }, set: { $0.acceptsMisses = $1 }),
     ]
 }
 

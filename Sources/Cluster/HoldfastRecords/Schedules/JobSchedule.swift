@@ -57,6 +57,10 @@ package struct JobSchedule: Hashable, Sendable {
     package var until: WallTime?
     package var missed: MissedTickPolicy
     package var overlap: TickOverlapPolicy
+    /// Whether the file has written `overlap: skip`, so that a skipped tick is not a problem.
+    package var acceptsSkips = false
+    /// Whether the file has written `missed: none`, so that a missed tick is not a problem.
+    package var acceptsMisses = false
     package var onLost: LostTickPolicy
     package var retries: RetryPolicy
     /// The maximum duration of a run.

@@ -137,7 +137,9 @@ struct PsCommand: ParsableCommand {
             }
         case .starting, .running, .frozen, .stopping, .unknown:
             guard let failure = key.failure else { break }
-            if let last = key.last, last.failed || last.interrupted == true {
+            if let last = key.last, last.failed || last.interrupted == true,
+                failure.kind != .overdue
+            {
                 notes.insert("last run: \(Formatting.outcome(last))", at: 0)
             } else if key.reason?.contains(failure.message) != true {
                 notes.insert(failure.message, at: 0)

@@ -198,6 +198,11 @@ struct ShowCommand: ParsableCommand {
         ] {
             if let text { Output.line("\(title): \(TerminalSanitizer.sanitize(text))") }
         }
+        if document.failure?.kind == .overdue, document.timeZone != nil, document.pid != nil {
+            Output.wrappedLine(
+                "hint: end this run with 'holdfast stop \(shell: document.key) --keep-schedule'. A "
+                    + "'timeout' in the schedule ends long runs by itself.")
+        }
         guard let last = document.last else { return }
         if includesLastRun {
             Output.line(

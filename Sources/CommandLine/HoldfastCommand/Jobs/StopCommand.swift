@@ -12,7 +12,8 @@ struct StopCommand: ParsableCommand {
         abstract: "Stop jobs and wait until they have exited.",
         discussion: """
             The job keeps its definition. It does not run on any host until you start it again \
-            with 'holdfast start'.
+            with 'holdfast start'. With --keep-schedule, only the present run of a scheduled job \
+            ends, and its next tick runs as usual.
 
             Several jobs are stopped in the reverse order of 'depends_on': a job is stopped only \
             after the named jobs that depend on it have exited. --timeout applies to each job.
@@ -20,6 +21,7 @@ struct StopCommand: ParsableCommand {
             EXIT STATUS:
               0   The job is stopped.
               4   The job does not exist.
+              65  With --keep-schedule: the job has no schedule.
               69  There is no quorum, or the agent is unreachable.
               75  The job was still stopping when --timeout expired.
 
@@ -30,6 +32,9 @@ struct StopCommand: ParsableCommand {
               # Stop an application, and then its database.
               holdfast stop db app
 
+              # End a backup that hangs, and keep its schedule.
+              holdfast stop backup --keep-schedule
+
               # Wait up to five minutes for a slow shutdown.
               holdfast stop web --timeout 5m
             """)
@@ -37,11 +42,18 @@ struct StopCommand: ParsableCommand {
     @Argument(help: JobSelection.help, completion: .keys, transform: KeyPattern.argument)
     var keys: [KeyPattern]
 
+    @Flag(help: "Stop only the present run, and keep the schedule.")
+    var keepSchedule = false
+
     @OptionGroup var waitOptions: WaitOptions
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
         let client = try self.connection.client()
+        guard !self.keepSchedule else {
+            let jobs = try JobSelection(self.keys, to: "stop", client) { $0.timeZone != nil }
+            return try jobs.forEach { try self.stopRun(of: $0, client) }
+        }
         let keys = try JobSelection(self.keys, to: "stop", client) { $0.phase != .finished }.keys
         let groups = keys.count == 1 ? [keys] : try self.stopOrder(of: keys, client)
         for (index, group) in groups.enumerated() {
@@ -54,6 +66,23 @@ struct StopCommand: ParsableCommand {
             }
         }
         client.warnOfDependents(of: keys.map(\.text))
+    }
+
+    private func stopRun(of key: Key, _ client: HoldfastClient) throws {
+        let token = try client.send(EndpointRequest(.getKey, key.text)).token
+        let document = try TerminalWaitNotice.during("the run of \(key) to stop") {
+            try client.send(
+                EndpointRequest(.stopJob, key.text).with(.stoppedRun, token ?? 0)
+                    .with(.wait, self.waitOptions.timeout))
+        }
+        if self.waitOptions.json { try Output.json(document) }
+        guard let token else { return Output.error("holdfast: '\(key)' has no run in progress") }
+        guard document.token == token, !self.waitOptions.noWait else { return }
+        throw CommandFailure(
+            summary: "the run of '\(key)' has not stopped yet",
+            why: "its state is \(document.stateText)",
+            next: "the stop is still in progress; see 'holdfast why \(shell: key)'",
+            exitStatus: .temporary)
     }
 
     /// Groups the named jobs so that each comes before the jobs that it depends on, even

@@ -153,7 +153,8 @@ struct WhyCommand: ParsableCommand {
         }
         switch tick.outcome {
         // A later tick cannot start, for example because a dependency has failed.
-        case .ran where self.at == nil && document.hasFailed:
+        case .ran where self.at == nil && document.hasFailed,
+            .running where self.at == nil && document.failure?.kind == .overdue:
             throw ExitCode(ExitStatusCode.negative.rawValue)
         case .ran, .running, .pending, .queued, .undecided: return
         case .failed, .failedToStart, .skipped, .missed, .lost, .held, .rescheduled:

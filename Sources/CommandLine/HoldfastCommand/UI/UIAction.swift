@@ -5,6 +5,7 @@ internal import HoldfastCore
 /// A button of the dashboard, named by the form field `do`.
 enum UIAction: String, CaseIterable {
     case runNow = "run-now"
+    case stopRun = "stop-run"
     case restart, stop, start, pause, resume
     case pauseQueue = "pause-queue"
     case resumeQueue = "resume-queue"
@@ -20,7 +21,7 @@ enum UIAction: String, CaseIterable {
 
     /// Sends the API request of this action, and returns a sentence that describes the result.
     ///
-    /// `key` names a job, a queue or a host. `detail` is the ID of a task, or a revision number.
+    /// `key` names a job, a queue or a host. `detail` is the ID of a task, a run's token or a revision number.
     ///
     /// - Throws: `HoldfastError` if the request fails, or the agent does not permit it.
     func perform(on key: String, detail: String, with client: HoldfastClient) async throws -> String
@@ -34,6 +35,11 @@ enum UIAction: String, CaseIterable {
         case .restart: return try await change(.restartJob, "a restart")
         case .stop: return try await change(.stopJob, "a stop")
         case .start: return try await change(.startJob, "a start")
+        case .stopRun:
+            let token = UInt64(detail) ?? 0
+            _ = try await client.call(
+                EndpointRequest(.stopJob, key).with(.stoppedRun, token).with(.wait, Self.wait))
+            return "Requested the end of run \(token) of '\(key)'. Its schedule continues."
         case .runNow:
             _ = try await client.call(EndpointRequest(.runNow, key))
             return "Requested a run of '\(key)'."

@@ -31,7 +31,8 @@ struct CrontabConverter {
             context.note(
                 file.whole,
                 "Holdfast keeps a job's output in 'holdfast logs' and does not mail it. It skips "
-                    + "a run while the previous one is still running.")
+                    + "a run while the previous one is still running, and then reports the job as overdue."
+            )
         }
         for line in lines where !context.isFull {
             if let (times, rest) = Self.entry(line) {
@@ -120,6 +121,18 @@ struct CrontabConverter {
         Self.comment(on: script, of: &job, line)
         Self.commentOnGuards(in: script, of: &job, line)
         self.warnOfLostMail(from: script, of: &job, line)
+        // An entry that takes a lock was skipped under cron too.
+        if times.count == 5, ["*", "*/1"].contains(times[0]),
+            !InvokedCommand.all(in: ["sh", "-c", script]).contains(where: {
+                $0.appearsToLock || ["flock", "run-one"].contains($0.name)
+            })
+        {
+            job.warn(
+                line,
+                "A minute is skipped while the previous run or its background processes last, so a "
+                    + "dispatcher loses that minute's tasks. Give each slow task its own job, or set "
+                    + "'overlap: skip' if the next run makes up for it.")
+        }
 
         let shell = self.variables["SHELL"]?.value ?? "/bin/sh"
         if let home = self.variables["HOME"] {

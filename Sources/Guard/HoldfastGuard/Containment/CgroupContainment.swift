@@ -426,9 +426,9 @@ final class CgroupContainment: ContainmentStrategy {
         return ProcStat.hasExited(child.pidfd) || ProcStat.isQuiescent(child.processID)
     }
 
-    func processCount(_ child: SupervisedProcessTree) -> Int {
-        (child.cgroup.group.map(Self.processes) ?? []).count
-            + self.escapedProcesses.processCount(child)
+    func processes(_ child: SupervisedProcessTree) -> [Int32] {
+        (child.cgroup.group.map { Self.processes($0) } ?? [])
+            + self.escapedProcesses.processes(child)
     }
 
     func takeKilledOrphan() -> Int32? { self.escapedProcesses.takeKilledOrphan() }

@@ -110,8 +110,8 @@ final class CgroupEscapeScanner {
 
     func continueScan() { self.scanner.continueScan() }
 
-    func processCount(_ child: SupervisedProcessTree) -> Int {
-        self.escaped.contains(child.cgroup.launchNumber) ? self.scanner.processCount(child) : 0
+    func processes(_ child: SupervisedProcessTree) -> [Int32] {
+        self.escaped.contains(child.cgroup.launchNumber) ? self.scanner.processes(child) : []
     }
 
     /// Signals the processes that were found outside the run's cgroup.

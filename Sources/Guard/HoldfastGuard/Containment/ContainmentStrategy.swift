@@ -60,8 +60,8 @@ protocol ContainmentStrategy: AnyObject {
     func state(_ child: SupervisedProcessTree) -> Cgroup.State?
     /// Returns whether no process of a killed tree can execute any longer (G11).
     func isHalted(_ child: SupervisedProcessTree) -> Bool
-    /// Returns the number of live processes in the child's tree.
-    func processCount(_ child: SupervisedProcessTree) -> Int
+    /// Returns the IDs of the live processes in the child's tree.
+    func processes(_ child: SupervisedProcessTree) -> [Int32]
     /// Looks for processes outside their cgroups.
     ///
     /// Afterward, `escapeStatus(of:)` is valid for every run whose cgroup was empty before this

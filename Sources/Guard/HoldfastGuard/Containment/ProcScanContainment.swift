@@ -248,9 +248,11 @@ final class ProcScanContainment: ContainmentStrategy {
         self.state(child)?.contains(.frozen) == true
     }
 
-    func processCount(_ child: SupervisedProcessTree) -> Int {
+    func processes(_ child: SupervisedProcessTree) -> [Int32] {
         self.scanIfOutdated()
-        return self.members[child.cgroup.launchNumber]?.count { !self.table[$0].isDead } ?? 0
+        return (self.members[child.cgroup.launchNumber] ?? []).compactMap {
+            self.table[$0].isDead ? nil : self.table[$0].processID
+        }
     }
 
     /// The number of main processes that have not been reaped.

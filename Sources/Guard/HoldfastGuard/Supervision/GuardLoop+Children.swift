@@ -349,7 +349,7 @@ extension GuardLoop {
         if isEmpty { self.reportUsage(of: child, slot) }
         if let status = child.unreportedExit {
             self.children[slot]?.unreportedExit = nil
-            let count = isEmpty ? 0 : self.strategy.processCount(child)
+            let count = isEmpty ? 0 : self.strategy.processes(child).count
             self.perform(
                 self.machine.receive(
                     .mainExited(

@@ -25,6 +25,17 @@ extension GuardLoop {
         if self.killsCheckedAt == nil { self.killsCheckedAt = Clocks.read() }
     }
 
+    /// Names the first few processes that keep a run alive.
+    private func reportLeftovers(_ slot: Int) {
+        guard let child = self.children[slot] else { return }
+        let processes = Set(self.strategy.processes(child)).filter { $0 > 0 }.sorted()
+        var names: [Int32: String] = [:]
+        for process in processes.prefix(3) { names[process] = ProcStat.name(process) }
+        self.perform(
+            self.machine.receive(
+                .leftovers(slot: slot, names, count: processes.count), at: Clocks.read()))
+    }
+
     /// Reports the list of stuck children if it has changed.
     ///
     /// It checks at most once per `killCheckPeriod`.
@@ -40,6 +51,7 @@ extension GuardLoop {
             // The event that reports the end may have been lost.
             self.refreshTreeState(slot)
             self.killsCheckedAt = now
+            if self.machine.waitsForLeftovers(slot) { self.reportLeftovers(slot) }
             guard let child = self.children[slot], child.isKilled else { continue }
             self.children[slot]?.checksSinceKill += 1
             guard child.checksSinceKill + 1 >= Self.checksUntilStuck else { continue }

@@ -63,6 +63,36 @@ extension GuardStateMachine {
         }
     }
 
+    /// Returns whether a run lasts only because it waits for the processes that its command has left.
+    package func waitsForLeftovers(_ slot: Int) -> Bool {
+        guard let run = self.run(in: slot) else { return false }
+        return run.mainExit != nil && run.waitsForOrphans && run.stopState == .notRequested
+            && run.attachment == nil
+    }
+
+    /// Makes the status of a run name the processes that keep it alive.
+    mutating func handleLeftovers(_ slot: Int, _ names: [Int32: String], _ count: Int)
+        -> [GuardEffect]
+    {
+        guard self.waitsForLeftovers(slot), let run = self.run(in: slot),
+            let first = names.keys.min()
+        else { return [] }
+        let list =
+            names.sorted { $0.key < $1.key }.map { "\($1) (pid \($0))" }.joined(separator: ", ")
+            + (count > names.count ? " and \(count - names.count) more" : "")
+        let text =
+            "the command has exited, and the run waits for what it left behind: \(list); "
+            + "set 'leftovers: stop' to end such processes"
+        let status = RunStatus(
+            processID: first, isReady: run.isReady, text: RunDetails.truncated(text))
+        guard status != run.runner?.status else { return [] }
+        // The status is kept there for the next agent, also if the run never had a runner.
+        var runner = run.runner ?? RunnerState(stage: .closed)
+        runner.status = status
+        self.runs[slot]?.runner = runner
+        return [.report(.status(run.name, status))]
+    }
+
     mutating func handleUntaggedProcessKilled() -> [GuardEffect] {
         for slot in self.runs.indices where self.runs[slot]?.attachment == nil {
             self.runs[slot]?.details.wasUntaggedProcessKilled = true

@@ -211,7 +211,7 @@ struct JobFailureTests {
         }
         #expect(try fixture.failure("report") == .notStarted)
         try fixture.end("migrate", code: 0)
-        #expect(try fixture.failure("report") == nil)
+        #expect(try fixture.failure("report") == .overdue)
         try broken.end("migrate", code: 1)
         broken.seconds += 30
         #expect(try broken.failure("report") == .notStarted)

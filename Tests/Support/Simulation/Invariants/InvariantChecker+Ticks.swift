@@ -80,6 +80,29 @@ extension InvariantChecker {
                 generation: holder.generation)
         }
         self.checkAllDecided(key, record, before, added)
+        self.checkReported(key, record, added)
+    }
+
+    /// Checks that a due tick runs, or its job reports a problem, or its file has asked for the skip.
+    private mutating func checkReported(_ key: String, _ record: KeyRecord, _ added: [TickOutcome])
+    {
+        guard let state = record.schedule, let job = record.job, let schedule = job.spec.schedule,
+            job.isWanted, state.pause == nil, job.spec.alertHooks.expectedEvery == nil,
+            let outcome = added.last(where: { $0.last == state.decidedThrough && $0.count > 0 }),
+            outcome.last > state.since,
+            !state.outcomes.contains(where: { $0.isManual && $0.last >= outcome.last })
+        else { return }
+        let isIntended =
+            switch outcome.kind {
+            case .ended, .redefined, .skipped(.stopped), .missed(.stopped), .missed(.paused): true
+            // A held tick was reported until it was acknowledged.
+            case .skipped(.held), .skipped(.replaced), .skipped(.tooOld): true
+            case .skipped: schedule.overlap != .skip || schedule.acceptsSkips
+            case .missed: schedule.missed.run != .none || schedule.acceptsMisses
+            }
+        guard !isIntended, record.unrunTickAlert(at: outcome.last) == nil else { return }
+        self.fail(
+            .oneOutcomePerTick, "tick \(outcome.last) of \(key) has not run, and nothing says so")
     }
 
     private mutating func updateAttemptLimit(
