@@ -116,9 +116,11 @@ extension KeyDocumentBuilder {
             document.deployment = .init(
                 number: release, text: "has the release of deployment \(release), in a mixed pool")
         }
-        guard record.awaitsCreation else { return }
-        document.deployment = .init(
-            number: mark.number, text: "deployment \(mark.number) will create it")
-        (document.revision, document.set) = (0, mark.target?.set)
+        if record.awaitsCreation {
+            document.deployment = .init(
+                number: mark.number, text: "deployment \(mark.number) will create it")
+            (document.revision, document.set) = (0, mark.target?.set)
+        }
+        if mark.isPending, mark.attempt.change != .keep { document.deployment?.pending = true }
     }
 }

@@ -62,7 +62,11 @@ extension JobService {
                     ) { page in
                         request.charged {
                             let present = self.presenter(for: redaction)
-                            reply(page.map { KeyList(keys: $0.keys.map(present), next: $0.next) })
+                            let role = request.role == .operator ? "operator" : nil
+                            reply(
+                                page.map {
+                                    KeyList(keys: $0.keys.map(present), next: $0.next, role: role)
+                                })
                         }
                     }
                 }

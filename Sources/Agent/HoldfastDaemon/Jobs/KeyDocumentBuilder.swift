@@ -65,6 +65,7 @@ struct KeyDocumentBuilder {
         (document.revision, document.set) = (
             record.job?.revision?.number, record.job?.revision?.set
         )
+        if record.job?.spec.role == .operator { document.role = "operator" }
         if record.job?.spec.queue != nil
             || !record.isInUse && self.cache.tasks[key]?.isDone == false
         {
@@ -227,6 +228,11 @@ struct KeyDocumentBuilder {
         var document = document
         if let task = record.task, document.reason == nil, redaction.seesSecrets {
             document.reason = "task \(task.id)"
+        }
+        if redaction.seesSecrets, document.deployment?.pending == true,
+            let spec = record.mark?.target?.spec, document.job != nil || record.awaitsCreation
+        {
+            document.deployment?.definition = JobsFile.serializeFields(of: spec.hidingEnvironment())
         }
         if document.token == record.token, redaction.mayReadLog(of: record.token, record.job) {
             document.statusText = record.holder?.statusText.map(TerminalSanitizer.sanitize)

@@ -157,6 +157,12 @@ public struct KeyDocument: Codable, Sendable {
         public var number: UInt64
         /// A human-readable description of what it means for the job.
         public var text: String
+        /// Set while the deployment has yet to change, restart or delete the job.
+        public var pending: Bool?
+        /// The fields that the job will get, as YAML and without the values of `env`.
+        ///
+        /// It is present only if the client may read secrets.
+        public var definition: String?
 
         package init(number: UInt64, text: String) { (self.number, self.text) = (number, text) }
     }
@@ -201,6 +207,8 @@ public struct KeyDocument: Codable, Sendable {
     public var revision: UInt64?
     /// The file or the named set that declared the job.
     public var set: String?
+    /// The value `operator` if the job has only the rights of an operator.
+    public var role: String?
     /// The state that the user has requested.
     public var desiredState: DesiredState
     /// The number of times the job has been restarted.
@@ -328,7 +336,7 @@ public struct KeyDocument: Codable, Sendable {
         case session
         case since
         case leaseRemainingSeconds = "lease_remaining_seconds"
-        case basis, job, revision, set
+        case basis, job, revision, set, role
         case desiredState = "desired_state"
         case restarts, last
         case nextAttemptSeconds = "next_attempt_seconds"
@@ -378,8 +386,11 @@ package struct KeyList: Codable, Sendable {
     ///
     /// It is absent on the last page.
     package var next: String?
+    /// The value `operator` if the jobs that this client applies get only the rights of an operator.
+    package var role: String?
 
-    package init(keys: [KeyDocument], next: String? = nil) {
+    package init(keys: [KeyDocument], next: String? = nil, role: String? = nil) {
+        self.role = role
         self.keys = keys
         self.next = next
     }

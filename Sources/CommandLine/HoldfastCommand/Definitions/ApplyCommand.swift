@@ -23,6 +23,10 @@ struct ApplyCommand: ParsableCommand {
             that were removed from it. A queue with unfinished tasks is kept, and so is a job \
             that another job depends on.
 
+            Such jobs are listed without --prune too. If a new job has the command of one of them, \
+            it counts as renamed: --prune stops the old job first, and otherwise nothing is applied. \
+            To change a job of another file, give both files, or confirm the replacement.
+
             Each changed job must become ready, and its new run is then watched for \
             --min-healthy-time. Scheduled jobs and queues are not watched. A job that cannot \
             start on one host but becomes ready on another succeeds with a warning.
@@ -36,7 +40,9 @@ struct ApplyCommand: ParsableCommand {
               0   All jobs were applied, and the changed jobs are running.
               1   A job could not be applied, or did not start or stay running,
                   even if it was reverted. Or the deployment was superseded.
-              65  The jobs file is invalid or unreadable.
+              64  A deletion or a replacement needs confirmation.
+              65  The jobs file is invalid or unreadable, or a renamed job would
+                  run twice.
               69  There is no quorum, or the agent is unreachable.
               75  The outcome is unknown. See 'holdfast status'.
 
@@ -53,7 +59,9 @@ struct ApplyCommand: ParsableCommand {
 
     @OptionGroup var sources: JobSetOptions
 
-    @Flag(name: .shortAndLong, help: "With --prune, do not ask for confirmation.")
+    @Flag(
+        name: .shortAndLong,
+        help: "Delete jobs with --prune, and replace those of other files, without asking.")
     var yes = false
 
     @Flag(help: "If a job fails, roll back all changed jobs, and delete all new ones.")
@@ -66,8 +74,21 @@ struct ApplyCommand: ParsableCommand {
         let jobs = try inputs.parse()
         let client = try self.options.connection.client()
         try jobs.checkDependencies(client)
-        let mayDelete = self.sources.prune || !jobs.countedTemplates.isEmpty
-        let pruned = mayDelete ? try self.confirmedJobsToPrune(inputs, jobs, client) : []
+        let keys = try client.keysWithDefinitions()
+        let plan = try JobRemovalPlan(inputs, prunes: self.sources.prune, jobs, among: keys)
+        let comparison = JobsFileComparison(inputs, jobs, among: keys)
+        plan.printKeptJobs()
+        if let failure = comparison.renameFailure(plan, inputs) { throw failure }
+        if let rename = comparison.renames.first, self.autoRevert, self.options.noWait {
+            throw CommandFailure(
+                summary: "cannot rename '\(rename.old.key)' with --auto-revert and --no-wait",
+                why:
+                    "only this command can start the old job again after a revert; nothing was changed",
+                next: "leave out --no-wait", exitStatus: .usage)
+        }
+        comparison.printWarnings(plan, inputs)
+        try self.confirm(plan, comparison)
+        let pruned = plan.deleted
         // The overlap notes are optional, so a failure to fetch them does not prevent the apply.
         Output.notes(jobs.localWarnings + ((try? jobs.overlapNotes(client)) ?? []))
         Output.noteNextTicks(of: jobs)
@@ -82,40 +103,105 @@ struct ApplyCommand: ParsableCommand {
         }
         let deletions = pruned.map { ApplyRequest.Deletion(key: $0.key, ifRevision: $0.revision) }
         let options = try self.options.deploymentOptions(autoRevert: self.autoRevert)
-        let watcher = try DeploymentWatcher(of: jobs.file, client) {
-            try await $0.apply(definitions, prune: deletions, options: options) { count in
-                guard Output.errorIsTerminal, count <= definitions.count else { return }
-                Output.error("holdfast: \(count) of \(definitions.count) jobs sent")
+        let renames = comparison.renames
+        do {
+            for rename in renames { try Self.stop(rename, client) }
+            let watcher = try DeploymentWatcher(of: jobs.file, client) {
+                try await $0.apply(definitions, prune: deletions, options: options) { count in
+                    guard Output.errorIsTerminal, count <= definitions.count else { return }
+                    Output.error("holdfast: \(count) of \(definitions.count) jobs sent")
+                }
             }
+            try self.options.report(watcher, of: definitions, reverts: self.autoRevert, client)
+        } catch {
+            // If the outcome is unknown, the new job may still be created.
+            let status =
+                (error as? CommandFailure)?.exitStatus ?? (error as? APIFailure)?.exitStatus
+            Self.restore(renames, isSettled: status == .negative || status == .badData, client)
+            throw error
         }
-        try self.options.report(watcher, of: definitions, reverts: self.autoRevert, client)
     }
 
-    /// Returns the jobs to prune, after the user has confirmed their deletion.
-    private func confirmedJobsToPrune(
-        _ inputs: JobsFileInputs, _ jobs: JobsFile, _ client: HoldfastClient
-    ) throws -> [JobRemovalPlan.Job] {
-        let plan = try JobRemovalPlan(
-            inputs, prunes: self.sources.prune, jobs, among: try client.keysWithDefinitions()
-        )
-        let others = plan.deleted
-        plan.printKeptJobs()
-        guard !others.isEmpty else { return [] }
-        let count = Formatting.count(others.count, "job")
+    /// Stops the old job of a rename, and throws unless it has exited.
+    private static func stop(_ rename: JobsFileComparison.Rename, _ client: HoldfastClient) throws {
+        let key = rename.old.key
+        Output.error(
+            TerminalSanitizer.sanitize(
+                "holdfast: stopping '\(key)'; after an interruption, run this command again"))
+        let document = try TerminalWaitNotice.during("\(key) to stop") {
+            try client.send(EndpointRequest(.stopJob, key).with(.wait, .seconds(3600)))
+        }
+        CommandDeadline.restart()
+        guard [.stopped, .finished].contains(document.phase) else {
+            throw CommandFailure(
+                summary: "job '\(key)' has not stopped",
+                why: "its state is \(document.stateText), so nothing was applied",
+                next: "see 'holdfast why \(shell: key)', and run this command again",
+                exitStatus: .temporary)
+        }
+    }
+
+    /// Starts the old jobs again if none of the new ones exists, and otherwise says that they stay stopped.
+    private static func restore(
+        _ renames: [JobsFileComparison.Rename], isSettled: Bool, _ client: HoldfastClient
+    ) {
+        let mayStart =
+            isSettled
+            && renames.allSatisfy { rename in
+                do throws(APIFailure) {
+                    let new = try client.wait { try await $0.describe(rename.new.text) }
+                    return new.job == nil && new.host == nil && new.deployment == nil
+                } catch {
+                    return error.exitStatus == .unknownKey
+                }
+            }
+        for rename in renames {
+            let key = rename.old.key
+            let isStarted = mayStart && (try? client.send(EndpointRequest(.startJob, key))) != nil
+            Output.error(
+                TerminalSanitizer.sanitize(
+                    isStarted
+                        ? "holdfast: '\(key)' was started again"
+                        : "warning: '\(key)' may be stopped; start it only if '\(rename.new)' does not exist"
+                ))
+        }
+    }
+
+    /// Lists the deletions and the replacements of other files' jobs, and throws unless the user agrees.
+    private func confirm(_ plan: JobRemovalPlan, _ comparison: JobsFileComparison) throws {
+        for text in comparison.renameTexts + comparison.takeoverTexts {
+            Output.error("holdfast: \(text)")
+        }
+        if !comparison.takeovers.isEmpty {
+            let count = Formatting.count(comparison.takeovers.count, "job")
+            try self.confirm(
+                "replace \(count) of another file", question: "Replace \(count)?",
+                next:
+                    "to keep both, rename one job; to move it, remove it from the old file and apply both, or add --yes"
+            )
+        }
+        guard !plan.deleted.isEmpty else { return }
+        let count = Formatting.count(plan.deleted.count, "job")
         Output.error("holdfast: \(count) no longer declared:")
-        for job in others { Output.error("  \(TerminalSanitizer.shellQuote(job.key))") }
+        for job in plan.deleted { Output.error("  \(TerminalSanitizer.shellQuote(job.key))") }
         // Lowering `instances` is an explicit request.
-        guard !self.yes, self.sources.prune else { return others }
+        guard self.sources.prune else { return }
+        try self.confirm(
+            "delete \(count)", question: "Stop and delete \(count)?",
+            next: "check the list, then add --yes")
+    }
+
+    private func confirm(_ action: String, question: String, next: String) throws {
+        guard !self.yes else { return }
         guard Output.isInteractive else {
             throw CommandFailure(
-                summary: "cannot delete \(count) without confirmation",
-                why: "there is no terminal for the prompt, so nothing was changed",
-                next: "check the list, then add --yes", exitStatus: .usage)
+                summary: "cannot \(action) without confirmation",
+                why: "there is no terminal for the prompt, so nothing was changed", next: next,
+                exitStatus: .usage)
         }
-        guard Output.confirm("Stop and delete \(count)?") else {
+        guard Output.confirm(question) else {
             Output.error("holdfast: nothing was changed")
             throw ExitCode(ExitStatusCode.negative.rawValue)
         }
-        return others
     }
 }

@@ -16,7 +16,9 @@ struct DiffCommand: ParsableCommand {
 
             Instances above a template's 'instances' are listed as deleted. With --prune, \
             so are the jobs that 'apply --prune' would delete. A job that \
-            would only move to another set is listed, but does not count as a change.
+            would only move to another set is listed, but does not count as a change. Neither does \
+            an undeclared job without --prune. A change of rights counts, and so does a change that \
+            an open deployment has staged.
 
             EXIT STATUS:
               0   Nothing would change.
@@ -41,7 +43,11 @@ struct DiffCommand: ParsableCommand {
     func run() throws {
         let inputs = try self.sources.read()
         let file = try inputs.parse()
-        let keys = try self.connection.client().keysWithDefinitions()
+        let client = try self.connection.client()
+        let keys = try client.keysWithDefinitions()
+        let role = JobRole(
+            try client.send(EndpointRequest(.listKeys).with(.limit, 1).with(.omitDefinitions, true))
+                .role)
         let current = Dictionary(
             keys.map { (ByteEqualString($0.key), $0) }, uniquingKeysWith: { $1 })
         for key in file.jobs.flatMap(\.spec.dependencies) {
@@ -65,11 +71,27 @@ struct DiffCommand: ParsableCommand {
                     TerminalSanitizer.sanitize(
                         "holdfast: '\(job.key)' would move from set \(from) to set \(to)"))
             }
-            guard document?.job == nil || !difference.fields.isEmpty else { continue }
+            let change = Self.decision(on: job.spec, as: role, old, document)
+            let staged = document?.deployment.flatMap { $0.pending == true ? $0 : nil }
+            guard change != .keep || staged != nil else { continue }
             changed += 1
             let isRestarted = document?.isRestarted(from: old, to: job.spec) == true
             restarts += isRestarted ? 1 : 0
             Self.printDifference(job.key, difference, isNew: document?.job == nil, isRestarted)
+            if old != nil, change != .keep, role != JobRole(document?.role) {
+                Output.line(
+                    role == .operator
+                        ? "  (the job keeps only the rights of an operator)"
+                        : "  (an operator has written this job, and it gets the rights of an administrator)"
+                )
+            } else if change == .replace, difference.fields.isEmpty {
+                Output.line("  (the file takes over this job from 'holdfast run')")
+            }
+            if let staged {
+                Output.line(
+                    "  (\(staged.text), unless 'apply' supersedes that; see 'holdfast show \(shell: job.key)')"
+                )
+            }
             if let obstacle = PlacementOrder.obstacle(to: job.spec.placement, among: hosts) {
                 let effect =
                     isRestarted
@@ -88,6 +110,18 @@ struct DiffCommand: ParsableCommand {
             Output.line(TerminalStyle.standardOutput.colorize(name, .bold) + "  (deleted)")
         }
         plan.printKeptJobs()
+        let comparison = JobsFileComparison(inputs, file, among: keys)
+        comparison.printWarnings(plan, inputs)
+        for text in comparison.takeoverTexts {
+            Output.error("warning: \(text) only after a confirmation")
+        }
+        if let failure = comparison.renameFailure(plan, inputs) {
+            Output.error(
+                TerminalSanitizer.sanitize(
+                    "warning: 'apply' would refuse, because \(failure.summary); \(failure.next)"))
+        } else {
+            for text in comparison.renameTexts { Output.error("holdfast: \(text)") }
+        }
         var summary: [String] = []
         if changed > 0 { summary.append("\(Formatting.count(changed, "job")) would change") }
         if restarts > 0 { summary.append("\(restarts) of them would restart") }
@@ -97,6 +131,20 @@ struct DiffCommand: ParsableCommand {
         guard !summary.isEmpty else { return Output.error("holdfast: nothing would change") }
         Output.error("holdfast: " + summary.joined(separator: ", "))
         throw ExitCode(Self.hasChangesExitCode)
+    }
+
+    /// Returns what a deployment would do with a definition that a client with `role` sends.
+    private static func decision(
+        on spec: JobSpec, as role: JobRole, _ old: JobSpec?, _ document: KeyDocument?
+    ) -> DeploymentMark.Change {
+        var (spec, old) = (spec, old)
+        spec.role = role
+        old?.role = JobRole(document?.role)
+        let job = old.map {
+            JobDefinition(
+                spec: $0, generation: 1, isWanted: true, isTransient: document?.revision == nil)
+        }
+        return DeploymentTarget(spec).change(of: job)
     }
 
     /// Returns the hosts that are up and run jobs.
@@ -130,4 +178,8 @@ extension KeyDocument {
     fileprivate func isRestarted(from old: JobSpec?, to new: JobSpec) -> Bool {
         self.host != nil && old?.isInterrupted(by: new) == true
     }
+}
+
+extension JobRole {
+    fileprivate init(_ name: String?) { self = name == nil ? .administrator : .operator }
 }

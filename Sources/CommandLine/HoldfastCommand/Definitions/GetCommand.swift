@@ -79,7 +79,9 @@ struct GetCommand: ParsableCommand {
             try Output.json(KeyList(keys: documents), showsEnvironment: self.environment.showEnv)
             JobRedactionNotice.printNotice(documents)
         case .yaml:
-            self.printYAML(try Self.jobs(documents))
+            let jobs = try Self.jobs(documents)
+            for note in documents.flatMap(\.reviewNotes) { Output.line("# " + note) }
+            self.printYAML(jobs)
         }
     }
 
@@ -147,5 +149,22 @@ struct GetCommand: ParsableCommand {
             jobs.append((key, try job.storedSpec(of: key)))
         }
         return jobs
+    }
+}
+
+extension KeyDocument {
+    /// The facts that a reviewer of this job needs, and that its definition does not show.
+    var reviewNotes: [String] {
+        let name = TerminalSanitizer.shellQuote(self.key)
+        var notes: [String] = []
+        if self.role != nil {
+            notes.append(
+                "\(name) is an operator's job. An administrator who applies it gives it all rights."
+            )
+        }
+        if let deployment = self.deployment, deployment.pending == true {
+            notes.append("\(name) has a staged change: \(deployment.text).")
+        }
+        return notes
     }
 }

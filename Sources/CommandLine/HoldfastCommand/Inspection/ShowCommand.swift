@@ -105,6 +105,13 @@ struct ShowCommand: ParsableCommand {
                 Output.line(TerminalSanitizer.sanitize("\(error.summary); \(error.next)"))
             }
         }
+        for note in document.reviewNotes { Output.wrappedLine("note: \(note)") }
+        if let definition = document.deployment?.definition {
+            title("Staged definition")
+            for line in definition.split(separator: "\n") {
+                Output.line(TerminalSanitizer.sanitize(String(line)))
+            }
+        }
         if document.job != nil, !history.rows.isEmpty {
             title("Runs")
             for line in history.lines(last: Self.runCount, style) { Output.line(line) }

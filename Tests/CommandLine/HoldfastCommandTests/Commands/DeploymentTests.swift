@@ -93,7 +93,7 @@ final class DeploymentTests {
         try self.write("a.yaml", jobs: "{x: {start: automatic}}")
         try self.run("apply a.yaml --min-healthy-time 0s")
         try self.write("b.yaml", jobs: "{x: {start: automatic, nice: 1}}")
-        try self.run("apply b.yaml --min-healthy-time 1h --auto-revert --no-wait")
+        try self.run("apply b.yaml --min-healthy-time 1h --auto-revert --no-wait --yes")
         try self.run("stop x")
         let row = try self.server.call(
             EndpointRequest(.getDeployment, "2").with(.wait, .seconds(60)))
@@ -102,6 +102,54 @@ final class DeploymentTests {
         #expect(try self.run("status").contains("was reverted"))
         try self.run("delete x")
         #expect(try !self.run("status").contains("was reverted"))
+    }
+
+    @Test("A renamed job is refused without --prune, and an undeclared one is always listed")
+    func renamedJob() throws {
+        try self.write("a.yaml", jobs: "{old: {}, other: {command: [/bin/echo]}}")
+        try self.run("apply a.yaml")
+        try self.write("a.yaml", jobs: "{new: {}}")
+        #expect(try self.run("diff a.yaml", status: 2).contains("'apply' would refuse"))
+        #expect(try self.run("apply a.yaml", status: 65).contains("'new' would run beside 'old'"))
+        try self.write("a.yaml", jobs: "{old: {}}")
+        #expect(try self.run("diff a.yaml").contains("'other' is no longer declared"))
+        #expect(try self.run("apply a.yaml").contains("'other' is no longer declared"))
+        try self.write("a.yaml", jobs: "{new: {}}")
+        #expect(
+            try self.run("apply a.yaml --prune --yes").contains(
+                "'old' is stopped before 'new' starts"))
+        #expect(try self.keys() == ["new"])
+    }
+
+    @Test("A file changes the job of another only with both files, or after a confirmation")
+    func takeover() throws {
+        for name in ["shop", "blog"] {
+            try self.write("\(name)/jobs.yaml", jobs: "{backup: {command: [/bin/echo, \(name)]}}")
+        }
+        try self.run("apply shop/jobs.yaml")
+        #expect(try self.run("apply blog/jobs.yaml", status: 64).contains("shop/jobs.yaml"))
+        try self.run("apply blog/jobs.yaml --yes")
+        try self.write("blog/jobs.yaml", jobs: "{}")
+        try self.run("apply shop/jobs.yaml blog/jobs.yaml")
+        #expect(try self.pool() == "shop")
+        // The same path on another host is the same file.
+        try self.run("apply shop/jobs.yaml --set elsewhere:\(self.directory)/blog/jobs.yaml")
+        try self.write("blog/jobs.yaml", jobs: "{backup: {}}")
+        try self.run("apply blog/jobs.yaml")
+    }
+
+    @Test("A list of hosts and 'alert_after' are stored, and an explicit default is kept")
+    func newSettings() throws {
+        try self.write(
+            "a.yaml",
+            jobs: "{x: {start: automatic, hosts: {require: {host: [h2, h1]}}, alert_after: 3, "
+                + "schedule: {cron: '@yearly', overlap: skip}}}")
+        try self.run("apply a.yaml --no-wait")
+        let stored = try self.run("get x")
+        #expect(
+            ["[h1, h2]", "alert_after: 3", "overlap: skip"].allSatisfy(stored.contains), "\(stored)"
+        )
+        try self.run("diff a.yaml")
     }
 
     @Test("--prune deletes only the jobs of the given files, as diff predicts")
@@ -230,7 +278,7 @@ final class DeploymentTests {
             "b.yaml",
             jobs: "{gate: {start: automatic, restart: never, hosts: {require: {gpu: x}}}, "
                 + "old: {depends_on: gate}, once: {}, new: {}}")
-        let output = try self.run("apply b.yaml --auto-revert --timeout 200ms", status: 1)
+        let output = try self.run("apply b.yaml --auto-revert --timeout 200ms --yes", status: 1)
         #expect(
             output.contains("once was not reverted") && output.contains("deleted the new job new"))
         #expect(try self.keys() == ["first", "old", "once"])
