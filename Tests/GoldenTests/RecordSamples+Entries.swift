@@ -57,7 +57,9 @@ extension RecordSamples {
     func runHistories() throws -> [EncodedSample] {
         var runs = RunHistoryRecord()
         runs.add([self.runOutcome(token: 5), self.runOutcome(.lost, token: 6)])
-        return [("empty", RunHistoryRecord()), ("two-runs", runs)].map {
+        var ticks = runs
+        ticks.add(ticks: [TickOutcome(self.time(1), .skipped(.overlap))])
+        return [("empty", RunHistoryRecord()), ("two-runs", runs), ("ticks", ticks)].map {
             EncodedSample($0, $1, $1.bytes, RunHistoryRecord.init(bytes:))
         }
     }

@@ -114,11 +114,11 @@ package struct ControllerManager: Sendable {
         return .nanoseconds(max(0, dueNanoseconds - now.clocks.monotonicNanoseconds))
     }
 
-    /// Returns the run outcomes in `entry` and those that are not written yet, oldest first.
-    package func runs(of key: Key, stored entry: EntryRecord?) -> [RunOutcome] {
+    /// Returns the outcomes in `entry` and those that are not written yet.
+    package func history(of key: Key, stored entry: EntryRecord?) -> RunHistoryRecord {
         for case let runner as ControllerRunner<RunHistoryController> in self.runners {
-            return runner.controller.runs(of: key, stored: entry)
+            return runner.controller.history(of: key, stored: entry)
         }
-        return []
+        return RunHistoryRecord()
     }
 }

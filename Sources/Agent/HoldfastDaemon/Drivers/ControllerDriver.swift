@@ -58,13 +58,15 @@ final class ControllerDriver {
     /// Fetches the run outcomes of a key, oldest first.
     ///
     /// If `stale` is true and the cache is complete, the cache is used instead of a quorum read.
-    func runs(
-        of key: Key, stale: Bool, _ completion: @escaping (NodeResponse, [RunOutcome]) -> Void
+    func history(
+        of key: Key, stale: Bool, _ completion: @escaping (NodeResponse, RunHistoryRecord) -> Void
     ) {
         let entry = EntryID(bucket: .runs, key: key)
         func found(_ response: NodeResponse) {
-            guard case .entry(let record, _) = response else { return completion(response, []) }
-            completion(response, self.manager.runs(of: key, stored: record))
+            guard case .entry(let record, _) = response else {
+                return completion(response, RunHistoryRecord())
+            }
+            completion(response, self.manager.history(of: key, stored: record))
         }
         guard
             !stale || !self.node.isCacheComplete

@@ -233,7 +233,7 @@ final class JobService {
         _ key: Key, stale: Bool, for redaction: RedactionPolicy,
         _ completion: @escaping ReplyHandler<RunList>
     ) {
-        self.node.controllers.runs(of: key, stale: stale) { response, runs in
+        self.node.controllers.history(of: key, stale: stale) { response, history in
             guard case .entry = response else {
                 return completion(
                     .failure(self.context.failure("cannot list the runs of '\(key)'", response)))
@@ -249,7 +249,7 @@ final class JobService {
             else {
                 return completion(.failure(self.context.unknownKey(key)))
             }
-            let documents = runs.map {
+            let documents = history.runs.map {
                 RunDocument($0, includesOutput: redaction.mayReadLog(of: $0.token, record?.job))
             }
             completion(.success(RunList(runs: documents)))

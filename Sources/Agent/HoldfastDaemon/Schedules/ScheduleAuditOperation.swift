@@ -54,21 +54,27 @@ final class ScheduleAuditOperation {
     private func check(_ index: Int, then done: @escaping (AdaptiveBatch.StepResult) -> Void) {
         guard !self.isCancelled else { return done(.completed) }
         let key = self.keys[index]
+        func fail(_ response: NodeResponse) {
+            self.failure = response
+            self.retried.insert(index).inserted ? self.check(index, then: done) : done(.timedOut)
+        }
         self.node.request(.read(key)) { response in
-            guard case .chosen(let record) = response else {
-                self.failure = response
-                return self.retried.insert(index).inserted
-                    ? self.check(index, then: done) : done(.timedOut)
-            }
-            if let record {
-                let cache = self.node.cache
-                self.audit.check(key, record, cache.calendar(of: key, record))
-                self.audit.checkBlock(of: key, record, at: cache.clusterTime(at: NodeDriver.now()))
-            }
-            // Read the next key in a later loop iteration, so that other requests can run in between.
-            self.node.loop.assumeIsolated().scheduleTask(in: TimeAmount(Duration.nextLoopIteration))
-            {
-                done(.completed)
+            guard case .chosen(let record) = response else { return fail(response) }
+            self.node.earlierTicks(of: key, record) { failure, earlier in
+                if let failure { return fail(failure) }
+                if let record {
+                    let cache = self.node.cache
+                    self.audit.count(earlier)
+                    self.audit.check(key, record, cache.calendar(of: key, record))
+                    self.audit.checkBlock(
+                        of: key, record, at: cache.clusterTime(at: NodeDriver.now()))
+                }
+                // Read the next key in a later loop iteration, so that other requests can run in between.
+                self.node.loop.assumeIsolated().scheduleTask(
+                    in: TimeAmount(Duration.nextLoopIteration)
+                ) {
+                    done(.completed)
+                }
             }
         }
     }

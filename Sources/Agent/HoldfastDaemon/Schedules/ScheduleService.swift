@@ -237,14 +237,17 @@ final class ScheduleService {
                 completion(.failure(self.context.unknownKey(key)))
                 return
             }
-            guard
+            self.node.earlierTicks(of: key, record) { failure, earlier in
+                if let failure {
+                    return completion(
+                        .failure(self.context.readFailure("cannot \(verb) '\(key)'", failure)))
+                }
+                var record = record
+                record.schedule?.outcomes.insert(contentsOf: earlier, at: 0)
                 let builder = ScheduleTickDocumentBuilder(
                     key, record, self.node.cache, at: NodeDriver.now())
-            else {
-                completion(.failure(Self.notScheduled(key)))
-                return
+                completion(builder.map { body($0, record) } ?? .failure(Self.notScheduled(key)))
             }
-            completion(body(builder, record))
         }
     }
 
@@ -317,11 +320,27 @@ final class ScheduleService {
     }
 }
 
+extension APILoopNodeClient {
+    /// Reads the outcomes that were trimmed from a job's record, or passes the response of a failed read.
+    func earlierTicks(
+        of key: Key, _ record: KeyRecord?,
+        _ completion: @escaping (_ failure: NodeResponse?, [TickOutcome]) -> Void
+    ) {
+        guard let state = record?.schedule, state.trimmedThrough != nil else {
+            return completion(nil, [])
+        }
+        self.controllers.history(of: key, stale: false) { response, history in
+            guard case .entry = response else { return completion(response, []) }
+            completion(nil, history.ticks(before: state))
+        }
+    }
+}
+
 extension TickAudit {
     fileprivate var document: ScheduleAuditDocument {
         ScheduleAuditDocument(
             schedules: self.schedules, ticks: self.ticks, runs: self.runs,
-            uncomputed: self.uncomputed,
+            skipped: self.skipped, missed: self.missed, uncomputed: self.uncomputed,
             findings: self.findings.map {
                 ScheduleAuditDocument.Finding(key: $0.key.text, text: $0.text)
             })

@@ -438,7 +438,6 @@ struct ScheduleTickDocumentBuilder {
         }
         return ScheduleTickDocument(
             tick: tick, outcome: .expired,
-            text: "outcome expired: 'history_limit' keeps only the last "
-                + "\(self.schedule?.historyLimit ?? 0) outcomes")
+            text: "outcome expired: it is no longer in the history; 'history_limit' keeps more")
     }
 }

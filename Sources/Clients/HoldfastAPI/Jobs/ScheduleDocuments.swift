@@ -278,6 +278,10 @@ package struct ScheduleAuditDocument: Codable, Hashable, Sendable {
     package var ticks: UInt64
     /// The number of runs in the retained histories of all checked jobs.
     package var runs: UInt64
+    /// The number of those ticks that were skipped.
+    package var skipped: UInt64?
+    /// The number of those ticks that were missed.
+    package var missed: UInt64?
     /// The number of schedules whose ticks the responding host cannot compute.
     ///
     /// The audit cannot detect gaps in them.
@@ -286,8 +290,10 @@ package struct ScheduleAuditDocument: Codable, Hashable, Sendable {
     package var findings: [Finding]
 
     package init(
-        schedules: Int, ticks: UInt64, runs: UInt64, uncomputed: Int = 0, findings: [Finding]
+        schedules: Int, ticks: UInt64, runs: UInt64, skipped: UInt64? = nil, missed: UInt64? = nil,
+        uncomputed: Int = 0, findings: [Finding]
     ) {
+        (self.skipped, self.missed) = (skipped, missed)
         self.uncomputed = uncomputed
         self.schedules = schedules
         self.ticks = ticks

@@ -19,6 +19,7 @@ struct RunHistoryController: Controller {
         func merged(into stored: RunHistoryRecord) -> RunHistoryRecord {
             var all = stored
             all.add(self.history.runs)
+            all.add(ticks: self.history.ticks)
             all.removeRuns(through: self.deletedThroughToken)
             return all
         }
@@ -58,7 +59,13 @@ struct RunHistoryController: Controller {
         guard case .key(let key, let before?, let chosen) = update else { return false }
         let now = chosen.record
         let outcome = now.lastOutcome?.token == before.lastOutcome?.token ? nil : now.lastOutcome
-        guard now.task == nil, outcome != nil || before.job != nil && now.job == nil else {
+        let kept = now.schedule?.outcomes ?? []
+        let trimmed = (before.schedule?.outcomes ?? []).prefix {
+            !kept.contains(where: $0.hasSameStart)
+        }
+        guard now.task == nil,
+            outcome != nil || !trimmed.isEmpty || before.job != nil && now.job == nil
+        else {
             return false
         }
         guard self.pending[key] != nil || self.pending.count < self.maxPendingKeys else {
@@ -67,6 +74,7 @@ struct RunHistoryController: Controller {
         }
         var update = self.pending.removeValue(forKey: key) ?? PendingUpdate(round: self.round)
         if let outcome { update.history.add([outcome]) }
+        update.history.add(ticks: trimmed)
         if now.job == nil { (update.deletedThroughToken, update.comparedToken) = (now.token, nil) }
         self.pending[key] = update
         return false
@@ -153,9 +161,9 @@ struct RunHistoryController: Controller {
         }
     }
 
-    /// Returns the outcomes in `entry` and those that are not written yet, oldest first.
-    func runs(of key: Key, stored entry: EntryRecord?) -> [RunOutcome] {
+    /// Returns the outcomes in `entry` and those that are not written yet.
+    func history(of key: Key, stored entry: EntryRecord?) -> RunHistoryRecord {
         let stored = Self.decode(entry)
-        return (self.pending[key]?.merged(into: stored) ?? stored).runs
+        return self.pending[key]?.merged(into: stored) ?? stored
     }
 }

@@ -2,7 +2,8 @@ package import HoldfastCore
 
 /// The outcomes of a job's recent runs.
 ///
-/// It keeps the last 20 runs and all runs of the last two days, up to 300 in total.
+/// It keeps the last 20 runs and all runs of the last two days, up to 300 in total. It also keeps
+/// the tick outcomes of that period which the job's record has dropped.
 package struct RunHistoryRecord: StoredRecord, Hashable, Sendable {
     private static let minimumRunCount = 20
     private static let retentionMilliseconds: Int64 = 2 * 86_400_000
@@ -10,10 +11,23 @@ package struct RunHistoryRecord: StoredRecord, Hashable, Sendable {
     ///
     /// This covers two days of a job that runs every ten minutes, in 15 KB.
     private static let maximumRunCount = 300
+    /// Each run can be followed by a range of ticks that did not run.
+    private static let maximumTickCount = 2 * maximumRunCount
     private static let version: UInt8 = 2
+    private static let trailingFields: [OptionalFieldCodec<Self>] = [
+        .init(
+            128,
+            ByteCodec<[TickOutcome]> {
+                $0.write(packed: $1)
+            } read: { (r) throws(WireFormatError) in
+                try r.packedOutcomes(limit: Self.maximumTickCount)
+            }, default: [], get: { $0.ticks }, set: { $0.ticks = $1 })
+    ]
 
     /// The outcomes of the runs, sorted by fencing token.
     package private(set) var runs: [RunOutcome] = []
+    /// The outcomes that were trimmed from the job's record, in the order in which they were recorded.
+    package private(set) var ticks: [TickOutcome] = []
     /// The fields of a later release, which a rewrite keeps.
     private var unknownFields = UnknownFields()
 
@@ -33,27 +47,63 @@ package struct RunHistoryRecord: StoredRecord, Hashable, Sendable {
         self.runs.removeFirst(max(old.count, self.runs.count - Self.maximumRunCount))
     }
 
-    /// Removes all runs through `token`, after their job was deleted.
-    package mutating func removeRuns(through token: Token) {
-        self.runs.removeAll { $0.token <= token }
+    /// Adds tick outcomes, ignoring duplicates. The texts of a run are only kept in `runs`.
+    package mutating func add(ticks new: some Sequence<TickOutcome>) {
+        for var tick in new {
+            if case .ended(var result) = tick.kind {
+                (result.details.message, result.details.lastLine) = (nil, nil)
+                tick.kind = .ended(result)
+            }
+            guard let index = self.ticks.lastIndex(where: tick.hasSameStart) else {
+                self.ticks.append(tick)
+                continue
+            }
+            if tick.count > self.ticks[index].count { self.ticks[index] = tick }
+        }
+        self.ticks.removeFirst(max(0, self.ticks.count - Self.maximumTickCount))
     }
 
-    /// Removes the runs that `other` also contains.
+    /// Removes all runs through `token`, after their job was deleted, and the ticks before the first other run.
+    package mutating func removeRuns(through token: Token) {
+        self.runs.removeAll { $0.token <= token }
+        let first = self.runs.first
+        self.ticks.removeAll { tick in
+            guard let first else { return true }
+            if case .ended(let result) = tick.kind { return result.token < first.token }
+            return tick.last < first.endedAt.subtracting(first.duration)
+        }
+    }
+
+    /// Returns the tick outcomes that precede those of `state`, with the texts of their runs.
+    package func ticks(before state: ScheduleState) -> [TickOutcome] {
+        let details = Dictionary(self.runs.map { ($0.token, $0.details) }) { $1 }
+        return self.ticks.filter { !state.outcomes.contains(where: $0.hasSameStart) }.map { tick in
+            guard case .ended(var result) = tick.kind else { return tick }
+            var tick = tick
+            result.details = details[result.token] ?? result.details
+            tick.kind = .ended(result)
+            return tick
+        }
+    }
+
+    /// Removes the runs and ticks that `other` also contains.
     package mutating func subtract(_ other: RunHistoryRecord) {
         let tokens = Set(other.runs.map(\.token))
         self.runs.removeAll { tokens.contains($0.token) }
+        self.ticks.removeAll(where: Set(other.ticks).contains)
     }
 
     /// The encoded history, limited to the newest runs that fit in one key-value entry.
     package var bytes: [UInt8] {
-        var runs = self.runs
+        var kept = self
         while true {
             var out = ByteWriter()
             out.write(Self.version)
-            out.write(list: runs) { $0.write($1) }
+            out.write(list: kept.runs) { $0.write($1) }
+            out.write(trailing: Self.trailingFields, of: kept)
             out.write(self.unknownFields)
-            if out.count <= Limits.entryBytes || runs.isEmpty { return out.bytes }
-            runs.removeFirst(max(1, runs.count / 8))
+            if out.count <= Limits.entryBytes || kept.runs.isEmpty { return out.bytes }
+            kept.removeRuns(through: kept.runs[max(1, kept.runs.count / 8) - 1].token)
         }
     }
 
@@ -63,6 +113,7 @@ package struct RunHistoryRecord: StoredRecord, Hashable, Sendable {
         self.runs = try input.list(limit: Self.maximumRunCount) { (r) throws(WireFormatError) in
             try r.runOutcome()
         }
+        self = try input.read(trailing: Self.trailingFields, into: self)
         self.unknownFields = try input.finishWithUnknownFields()
     }
 }

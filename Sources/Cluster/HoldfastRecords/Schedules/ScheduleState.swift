@@ -177,6 +177,12 @@ package struct TickOutcome: Hashable, Sendable {
     package init(_ tick: WallTime, isManual: Bool = false, _ kind: Kind) {
         self.init(first: tick, last: tick, count: 1, isManual: isManual, kind: kind)
     }
+
+    /// Returns whether `other` is the same entry of a history, whose range may have grown.
+    package func hasSameStart(as other: TickOutcome) -> Bool {
+        self.first == other.first && self.isManual == other.isManual
+            && (self.count == 0) == (other.count == 0)
+    }
 }
 
 /// The result of the last attempt of a tick that was launched at least once.

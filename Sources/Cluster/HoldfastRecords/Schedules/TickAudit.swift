@@ -25,6 +25,8 @@ package struct TickAudit: Sendable {
     package private(set) var schedules = 0
     package private(set) var ticks: UInt64 = 0
     package private(set) var runs: UInt64 = 0
+    package private(set) var skipped: UInt64 = 0
+    package private(set) var missed: UInt64 = 0
     /// The number of schedules whose ticks this host cannot compute, so that gaps go undetected.
     package private(set) var uncomputed = 0
     package private(set) var findings: [Finding] = []
@@ -50,7 +52,7 @@ package struct TickAudit: Sendable {
         let outcomes = state.outcomes.filter { outcome in
             self.since.map { outcome.last >= $0 } ?? true
         }
-        for outcome in outcomes { self.ticks += UInt64(outcome.count) }
+        self.count(outcomes)
         self.checkTokens(key, outcomes, record)
         self.checkNoDuplicates(key, outcomes, state)
         guard let schedule = record.job?.spec.schedule else { return }
@@ -58,6 +60,19 @@ package struct TickAudit: Sendable {
             self.checkNoGaps(key, outcomes, state, calendar)
         } else {
             self.uncomputed += 1
+        }
+    }
+
+    /// Adds outcomes to the totals, without checking them.
+    package mutating func count(_ outcomes: [TickOutcome]) {
+        for outcome in outcomes where self.since.map({ outcome.last >= $0 }) ?? true {
+            self.ticks += UInt64(outcome.count)
+            switch outcome.kind {
+            case .ended: self.runs += 1
+            case .skipped: self.skipped += UInt64(outcome.count)
+            case .missed: self.missed += UInt64(outcome.count)
+            case .redefined: break
+            }
         }
     }
 
@@ -88,7 +103,6 @@ package struct TickAudit: Sendable {
         var last: TickRunResult?
         for outcome in outcomes {
             guard case .ended(let result) = outcome.kind else { continue }
-            self.runs += 1
             defer { last = result }
             guard let previous = last, result.token <= previous.token else { continue }
             self.addFinding(

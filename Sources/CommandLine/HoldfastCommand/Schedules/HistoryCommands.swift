@@ -13,8 +13,8 @@ struct HistoryCommand: ParsableCommand {
             Holdfast keeps at least the last 20 runs, and up to 300 runs from the last two days.
 
             For a scheduled job, every tick (scheduled run) has exactly one outcome, such as ran, \
-            failed, skipped, missed or lost. The schedule's 'history_limit' sets how many ticks \
-            are kept.
+            failed, skipped, missed or lost. Outcomes are kept as long as the runs, and the \
+            last 'history_limit' of them in any case.
 
             EXIT STATUS:
               0   Success.

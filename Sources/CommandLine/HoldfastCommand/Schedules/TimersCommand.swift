@@ -16,7 +16,8 @@ struct TimersCommand: ParsableCommand {
 
             With --verify, the command instead reads every schedule from a quorum, and checks the \
             ticks (scheduled runs) within its 'history_limit'. Each tick must have exactly one \
-            outcome, and no runs may have overlapped.
+            outcome, and no runs may have overlapped. The totals cover all ticks that 'holdfast \
+            history' lists.
 
             EXIT STATUS:
               0   Success.
@@ -91,9 +92,11 @@ struct TimersCommand: ParsableCommand {
                     "\(TerminalSanitizer.sanitize(finding.key)): \(Formatting.localizingTimes(finding.text))"
                 )
             }
+            let unrun = [(audit.skipped ?? 0, "skipped"), (audit.missed ?? 0, "missed")]
+                .filter { $0.0 > 0 }.map { ", \($0) \($1)" }.joined()
             Output.line(
                 "\(Formatting.count(audit.schedules, "schedule")), \(Formatting.count(audit.ticks, "tick")), "
-                    + "\(Formatting.count(audit.runs, "run")): "
+                    + "\(Formatting.count(audit.runs, "run"))\(unrun): "
                     + (audit.findings.isEmpty
                         ? "no gaps or duplicates found"
                         : Formatting.count(audit.findings.count, "problem")))

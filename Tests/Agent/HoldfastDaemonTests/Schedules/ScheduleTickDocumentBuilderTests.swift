@@ -182,7 +182,7 @@ struct ScheduleTickDocumentBuilderTests {
             (50, ScheduleTickDocument.Outcome.missed, "(one of 3 from"), (70, .failed, "exited 1"),
             (80, .running, "running on h3 since"), (90, .queued, "waiting for the previous run"),
             (100, .undecided, "the tick is not due yet"), (55, .none, "no tick is scheduled"),
-            (30, .expired, "keeps only the last 5 outcomes"), (0, .none, "only took effect at"),
+            (30, .expired, "no longer in the history"), (0, .none, "only took effect at"),
         ] as [(Int64, ScheduleTickDocument.Outcome, String)])
     func explanations(at seconds: Int64, outcome: ScheduleTickDocument.Outcome, text: String) throws
     {

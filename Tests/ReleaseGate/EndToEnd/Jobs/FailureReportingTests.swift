@@ -65,6 +65,33 @@ extension EndToEndTests {
             }
         }
 
+        @Test("A leftover process that blocks a schedule is reported, named, and can be ended")
+        func leftoverBlocksSchedule() throws {
+            try Cluster.runFormed(.init(size: 1)) { cluster in
+                let scratch = cluster.scratch.path
+                try cluster.apply(
+                    """
+                      backup:
+                        shell: 'if mkdir \(scratch)/once; then sleep 1000 & fi'
+                        schedule: {every: 1s, history_limit: 2}
+                        on_failure: cat > \(scratch)/mail
+                    """)
+                try cluster.retryUntilSuccess("grep skipped \(scratch)/mail", within: 60)
+                try cluster.expectCommand("holdfast status", prints: "job 'backup': overdue")
+                try cluster.expectCommand("holdfast ps --failed", status: 1, prints: "overdue")
+                try cluster.expectCommand(
+                    "holdfast why backup", status: 1, prints: "sleep (pid", "leftovers: stop",
+                    "holdfast stop backup --keep-schedule")
+                try cluster.expectCommand("holdfast stop backup --keep-schedule")
+                try cluster.retryUntilSuccess(
+                    "test $(holdfast history backup | wc -l) -gt 7", within: 60)
+                try cluster.retryUntilSuccess("holdfast ps --failed", within: 60)
+                // The skipped ticks have left the job's record by now.
+                try cluster.expectCommand("holdfast history backup", prints: "skipped")
+                try cluster.expectCommand("holdfast timers --verify", prints: "skipped")
+            }
+        }
+
         @Test("An overdue job, a missing directory and a moved log file are reported")
         func missingRunsAndFiles() throws {
             try Cluster.runFormed(.init(size: 1)) { cluster in
