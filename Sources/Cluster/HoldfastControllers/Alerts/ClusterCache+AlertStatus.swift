@@ -85,7 +85,8 @@ extension ClusterCache {
             $0.updatedAt < $1.updatedAt
         }
         (problems[deploymentKey], reasons[deploymentKey]) = (
-            deployment?.summary, "the failed deployment was replaced, or is an hour old"
+            deployment?.summary,
+            "the job works now, or the failed deployment was replaced or is an hour old"
         )
         return self.alerts.clusterKeys.union(problems.keys).sorted().map { key in
             let alert = problems[key].map { KeyAlert(.waiting, token: 0, host: nil, $0) }

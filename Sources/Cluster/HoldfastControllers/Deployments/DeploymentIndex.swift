@@ -85,10 +85,25 @@ extension ClusterCache {
             else { return false }
             guard let culprit = row.culprit else { return true }
             let record = self.keys[culprit]?.record
+            if row.isReverted == nil, record?.isHealthy(at: time) == true,
+                record?.alert(at: time) == nil, !self.hasUnappliedChange(row)
+            {
+                return false
+            }
             // The revert has deleted a new job, or else its user has dealt with it.
             return record?.fence ?? 0 <= row.number
                 && (record?.job != nil || row.isCulpritNew && row.isReverted != nil)
         }
+    }
+
+    private func hasUnappliedChange(_ row: Deployment) -> Bool {
+        row.markCount > 1
+            && self.keys.contains {
+                guard let mark = $0.value.record.mark, mark.number == row.number else {
+                    return false
+                }
+                return mark.attempt.change != .keep && !mark.attempt.phase.isApplied
+            }
     }
 
     /// Returns the warning about a pool that is in `mixedPools`.

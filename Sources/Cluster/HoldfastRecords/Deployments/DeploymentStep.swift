@@ -255,7 +255,7 @@ extension KeyRecord {
             // The revert has not changed the job, and its state must not hold back the others.
         } else if let run = self.standingFailure {
             (mark.attempt.phase, mark.attempt.failedRun) = (.failed, run)
-            mark.attempt.note = "is still not running"
+            mark.attempt.note = "was still not running"
         } else if self.shouldRun && !self.isScheduled
             || self.job?.isWanted == true && self.idleReason != .finished
                 && (!promotion.hasHost || self.idleReason == .held)

@@ -23,7 +23,7 @@ extension EndToEndTests {
                 try cluster.expectCommand(
                     broken, status: 1, prints: "needs the interpreter '/no/ruby'", "carriage return"
                 )
-                try cluster.expectCommand(broken, status: 1, prints: "is still not running")
+                try cluster.expectCommand(broken, status: 1, prints: "was still not running")
                 try cluster.expectCommand(Self.applyCommand("short: {shell: 'true'}"))
                 let many =
                     "(echo 'version: 1\njobs:'; seq -f '  j%.0f: {shell: id, schedule: {cron: H 2 * * *, timezone: Europe/Berlin}}' 300) | holdfast check -"
