@@ -29,6 +29,9 @@ struct HoldfastCommand: ParsableCommand {
               holdfast apply jobs.yaml
               holdfast ps
 
+              # Print the host and process ID of a job.
+              holdfast whereis web
+
               # Print the shell completion script (bash, zsh or fish).
               holdfast --generate-completion-script bash
             """,

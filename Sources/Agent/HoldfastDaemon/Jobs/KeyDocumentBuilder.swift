@@ -442,30 +442,23 @@ struct KeyDocumentBuilder {
                 ? nil : (.unknown, "this host cannot reach a majority of the voters")
         }
         guard let silence = self.cache.silence(of: owner, at: self.now) else { return nil }
+        let reason =
+            "\(owner) has not answered for \(Int(silence.inSeconds))s; another host takes over "
+            + "if its lease expires"
         if self.cache.isReachable(owner, at: self.now),
             silence >= self.status.lease.heartbeatInterval.scaled(by: 2)
         {
             // The host may have restarted and lost its runs.
-            return (
-                .unknown,
-                "\(owner) is reachable but has not renewed its lease for "
-                    + "\(Int(silence.inSeconds))s; another host takes over if the lease expires"
-            )
+            return (.unknown, reason)
         }
         guard silence >= min(self.status.livenessTimeout, self.status.lease.hardDeadline) else {
             return nil
         }
-        let reason =
-            "\(owner) has been unreachable for \(Int(silence.inSeconds))s; another host "
-            + "takes over if its lease expires"
-        // The job may run until its host's deadline. A host that is itself partitioned cannot know
-        // the state.
-        guard self.status.quorum.isAvailable, silence >= self.status.lease.hardDeadline else {
-            return (.unknown, reason)
-        }
         // If no other host heard the holder, its session would be closed by now (S2, S3).
-        guard silence < self.status.lease.leaseDuration.scaled(by: 2) else { return nil }
-        return (.frozen, reason)
+        let isHeardByOthers =
+            self.status.quorum.isAvailable
+            && silence >= self.status.lease.leaseDuration.scaled(by: 2)
+        return isHeardByOthers ? nil : (.unknown, reason)
     }
 
     /// Returns the message for a failed launch step.

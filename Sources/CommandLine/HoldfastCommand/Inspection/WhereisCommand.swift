@@ -9,8 +9,9 @@ struct WhereisCommand: ParsableCommand {
         commandName: "whereis",
         abstract: "Print the host and process ID of a job or lock holder.",
         discussion: """
-            The output has the form 'HOST PID'. An on-demand job is started first. The answer is \
-            read from a quorum, so it was correct at some point during the request.
+            The output has the form 'HOST PID'. An on-demand job is started first. A quorum confirms \
+            that the host holds the job's lease, and the process is the last one that it has \
+            reported. If that host has just failed, the process may already be gone.
 
             Without --timeout, a job that has a process is printed even if it is not ready yet.
 
@@ -20,7 +21,7 @@ struct WhereisCommand: ParsableCommand {
               0   The job is running, or the lock is held.
               3   The job is not running, or was not ready when --timeout expired.
               4   The job or lock does not exist.
-              69  There is no quorum, or the agent is unreachable.
+              69  There is no quorum, or the agent or the job's host does not answer.
 
             EXAMPLES:
               # Find a job.

@@ -40,7 +40,7 @@ extension EndToEndTests.NetworkTests {
                     arguments: ["ps"], status: 0,
                     output: "terminated on quorum loss; restarts when quorum returns"),
                 CommandExpectation(
-                    arguments: ["ps"], status: 0, output: "h2 has been unreachable for "),
+                    arguments: ["ps"], status: 0, output: "h2 has not answered for "),
                 CommandExpectation(
                     arguments: ["whereis", "web"], status: 69,
                     output: "cannot locate 'web'\(noQuorum)try again later, or run "
@@ -53,7 +53,7 @@ extension EndToEndTests.NetworkTests {
                     output: "its state is frozen on h1: this host has no quorum"),
                 CommandExpectation(
                     arguments: ["whereis", "away", "--stale"], status: 69,
-                    output: "its last known host is h2: h2 has been unreachable for "),
+                    output: "its last known host is h2: h2 has not answered for "),
                 CommandExpectation(
                     arguments: ["whereis", "brief", "--stale"], status: 3,
                     output: "its state is pending on h1: terminated on quorum loss"),
