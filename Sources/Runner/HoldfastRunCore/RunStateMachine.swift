@@ -296,6 +296,7 @@ package struct RunStateMachine: Sendable {
             case .unhealthy: "unhealthy"
             case .daemonExited: "daemon died"
             case .clientLost: "client lost"
+            case .setupFailed where self.plan.isContainer: "setup failed"
             default: "cannot start the job"
             }
         self.effects += [

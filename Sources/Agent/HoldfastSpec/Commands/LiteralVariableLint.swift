@@ -39,7 +39,8 @@ package enum LiteralVariableLint {
         spec.environment.compactMap { variable in
             switch variable.name {
             case "SHELL" where !["/bin/sh", "/usr/bin/sh"].contains(variable.value):
-                guard spec.allCommands.contains(where: { JobFieldCodec.shellScript(of: $1) != nil })
+                guard spec.command.first != variable.value,
+                    spec.allCommands.contains(where: { JobFieldCodec.shellScript(of: $1) != nil })
                 else { return nil }
                 return
                     "'SHELL' does not choose the shell, which is always /bin/sh; to use another, "

@@ -8,6 +8,10 @@ struct ShellPitfallLint {
         "[[", "source", "function", "pushd", "popd", "shopt", "declare",
     ]
 
+    private static let shellOperators: Set = [
+        ">", ">>", "<", "2>", "2>&1", "&>", "|", "&&", "||", "&",
+    ]
+
     private let lines: [ArraySlice<UInt8>]
 
     /// Creates a linter for one jobs file.
@@ -75,11 +79,27 @@ struct ShellPitfallLint {
             guard let position = job.fieldPositions[field] else { return nil }
             let isMain = field == .command || field == .container
             if let script = JobFieldCodec.shellScript(of: command) {
+                if [.onFailure, .onRecovery].contains(field), script.contains("@"),
+                    !script.contains(where: { $0 == " " || $0 == "/" })
+                {
+                    return (
+                        position,
+                        "'\(field.rawValue)' is a command, not an address; write: mail -s "
+                            + "\"$HOLDFAST_ALERT_SUBJECT\" \(script)"
+                    )
+                }
                 guard !isMain, let word = Self.bashism(in: script) else { return nil }
                 return (
                     position,
                     "'\(field.rawValue)' runs with /bin/sh, where '\(word)' may not work as in "
                         + "bash; to use bash, write the command as [bash, -c, …]"
+                )
+            }
+            if let word = command.first(where: Self.shellOperators.contains) {
+                let advice = isMain ? "use 'shell'" : "write the command as one string"
+                return (
+                    position,
+                    "\(quoted(word)) is an ordinary word in a list of arguments; \(advice)"
                 )
             }
             guard let variable = LiteralVariableLint.unexpandedVariable(in: command) else {

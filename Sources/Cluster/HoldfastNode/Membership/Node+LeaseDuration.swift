@@ -79,6 +79,7 @@ extension Node {
         {
             return "\(state), because the address of job '\(job)' needs at least "
                 + DurationFormat.format(Limits.addressLeaseDuration)
+                + "; once no job has an address, the shorter term takes effect and new addresses are refused"
         }
         guard !others.isEmpty else {
             return isTooShort && !self.isCacheComplete

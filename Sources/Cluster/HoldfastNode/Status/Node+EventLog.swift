@@ -120,7 +120,7 @@ extension Node {
                     + (LaunchStep(rawValue: step)?.description ?? "complete launch step \(step)")
                     + ": " + ErrnoText.text(errorNumber)
             case .refused(let reason): "failed to start: \(reason)"
-            case .lost: "lost because its host or guard failed"
+            case .lost: "lost because its host failed or did not renew its lease in time"
             case .neverStarted where last.cause == .spontaneous:
                 "not started: the guard has a newer or still active run of this job"
             case .neverStarted: "assigned to a host but never started"

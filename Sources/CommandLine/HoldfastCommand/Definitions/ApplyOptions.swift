@@ -53,6 +53,9 @@ struct ApplyOptions: ParsableArguments {
         var (watcher, report) = (
             watcher, DeploymentReport(watcher.rows, of: jobs, reverts: reverts)
         )
+        // If no host can have a job's address, no failed run explains why.
+        let warnsFirst = (jobs ?? []).contains { $0.job.fields[JobField.address.rawValue] != nil }
+        if warnsFirst { client.warnOfMissingPrerequisites(of: jobs ?? []) }
         try watcher.follow(waits: !self.noWait, remedy: report.remedy) {
             if !self.json { report.print($0, of: $1) }
         }
@@ -61,9 +64,6 @@ struct ApplyOptions: ParsableArguments {
         if self.json { try Output.json(ApplyResult(deployment: deployment, results: rows)) }
         try watcher.requireOwnOutcome()
         CommandDeadline.restart()
-        // If no host can have a job's address, no failed run explains why.
-        let warnsFirst = jobs.contains { $0.job.fields[JobField.address.rawValue] != nil }
-        if warnsFirst { client.warnOfMissingPrerequisites(of: jobs) }
         // Whether a job has failed by now is a matter of chance.
         if !self.noWait || rows.contains(where: { $0.outcome == .deferred }) {
             try report.check(rows, of: deployment)

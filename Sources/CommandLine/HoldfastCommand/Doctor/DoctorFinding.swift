@@ -60,7 +60,8 @@ extension DoctorMeasurements {
     /// factor 10 leaves a margin. Below 1 s, an agent has too little time to restart.
     private var leaseFindings: [DoctorFinding] {
         guard let term = self.leaseTermSeconds, let disk else { return [] }
-        let shortest = max(1, (10 * (self.roundTripSeconds + disk.worst.inSeconds)).rounded(.up))
+        // A restart of the agent must fit into the term, also on a busy machine.
+        let shortest = max(2, (10 * (self.roundTripSeconds + disk.worst.inSeconds)).rounded(.up))
         let advised = DurationFormat.format(.seconds(shortest))
         let found =
             "the term is \(DurationFormat.format(.seconds(term))); the shortest safe term is \(advised), "

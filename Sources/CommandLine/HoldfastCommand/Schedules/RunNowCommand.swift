@@ -55,6 +55,15 @@ struct RunNowCommand: ParsableCommand {
 
     @OptionGroup var connection: ConnectionOptions
 
+    func validate() throws {
+        guard let option = self.keys.dropFirst().first(where: { $0.prefix.hasPrefix("-") }) else {
+            return
+        }
+        throw ValidationError(
+            "run-now cannot pass '\(option.prefix)' to the job, which always runs its own command; "
+                + "for runs with arguments, use a queue and 'holdfast queue add'")
+    }
+
     func run() throws {
         let client = try self.connection.client()
         let jobs = try JobSelection(self.keys, to: "run", client) { $0.timeZone != nil }

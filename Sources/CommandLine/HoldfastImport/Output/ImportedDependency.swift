@@ -38,8 +38,8 @@ struct ImportedDependency {
                     if !isService {
                         jobs[index].warn(
                             line,
-                            "Each start of one unit also started the other, but a job starts nothing "
-                                + "else. Import a service too, or add a one-time command to the job."
+                            "Under systemd, this unit also starts another one, which a job cannot do. Import "
+                                + "that unit too if it is a service. Otherwise put its command in 'pre_start'."
                         )
                     }
                     continue

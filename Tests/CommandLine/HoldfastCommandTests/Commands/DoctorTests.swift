@@ -30,7 +30,7 @@ struct DoctorTests {
 
     @Test(
         "The shortest safe term follows the round trip and the slowest fsync",
-        arguments: [(0.001, 9, "1s"), (0.001, 120, "2s"), (0.3, 9, "4s"), (0.001, 700, "8s")])
+        arguments: [(0.001, 9, "2s"), (0.001, 220, "3s"), (0.3, 9, "4s"), (0.001, 700, "8s")])
     func shortestTerm(roundTrip: Double, fsync: Int, term: String) throws {
         var probe = Self.healthyProbe
         (probe.leaseTermSeconds, probe.roundTripSeconds) = (6, roundTrip)
