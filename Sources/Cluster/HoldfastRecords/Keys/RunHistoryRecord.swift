@@ -63,15 +63,15 @@ package struct RunHistoryRecord: StoredRecord, Hashable, Sendable {
         self.ticks.removeFirst(max(0, self.ticks.count - Self.maximumTickCount))
     }
 
-    /// Removes all runs through `token`, after their job was deleted, and the ticks before the first other run.
+    /// Removes all runs through `token`, after their job was deleted, and the ticks of all runs that are gone.
     package mutating func removeRuns(through token: Token) {
         self.runs.removeAll { $0.token <= token }
-        let first = self.runs.first
-        self.ticks.removeAll { tick in
-            guard let first else { return true }
-            if case .ended(let result) = tick.kind { return result.token < first.token }
-            return tick.last < first.endedAt.subtracting(first.duration)
+        guard let first = self.runs.first else { return self.ticks = [] }
+        // The ticks that a run has displaced are recorded before its own.
+        let last = self.ticks.lastIndex {
+            if case .ended(let result) = $0.kind { result.token < first.token } else { false }
         }
+        self.ticks.removeFirst(last.map { $0 + 1 } ?? 0)
     }
 
     /// Returns the tick outcomes that precede those of `state`, with the texts of their runs.
