@@ -117,7 +117,7 @@ package struct APIAuthorizationPolicy: Hashable, Sendable {
         }
         let group =
             self.adminGroupID.map {
-                ", or as a member of group \(self.adminGroupName ?? String($0))"
+                ", or as a member of group \(self.adminGroupName ?? String($0)), which has the power of root"
             } ?? ""
         return self.agentUserID == 0
             ? "run the command as root\(group)"

@@ -66,7 +66,7 @@ struct ApplyOptions: ParsableArguments {
         CommandDeadline.restart()
         // Whether a job has failed by now is a matter of chance.
         if !self.noWait || rows.contains(where: { $0.outcome == .deferred }) {
-            try report.check(rows, of: deployment)
+            try report.check(rows, of: deployment, showsTable: Output.isTerminal && !self.json)
         }
         guard !self.noWait else { return }
         if !warnsFirst { client.warnOfMissingPrerequisites(of: jobs) }

@@ -133,7 +133,11 @@ struct DeploymentReport {
     }
 
     /// Throws if the deployment has failed.
-    func check(_ rows: [Row], of deployment: DeploymentDocument) throws(CommandFailure) {
+    ///
+    /// With `showsTable`, the user already sees why a job is not running.
+    func check(_ rows: [Row], of deployment: DeploymentDocument, showsTable: Bool)
+        throws(CommandFailure)
+    {
         guard deployment.state == .failed else { return }
         let failed = rows.filter { $0.runs == false }
         let count = rows.count {
@@ -170,7 +174,7 @@ struct DeploymentReport {
                 + (failed.count == 1 ? " was applied but is" : " were applied but are")
                 + " not running"
                 + (count == 0 ? "" : ", and \(unapplied)"),
-            why: (failed.count == 1 ? "" : "for example, ") + why,
+            why: showsTable ? "" : (failed.count == 1 ? "" : "for example, ") + why,
             next: hint,
             exitStatus: .negative)
     }
