@@ -31,8 +31,11 @@ extension EndToEndTests {
                     """
                       web: {command: [/bin/sleep, "600"]}
                       report: {shell: "true", schedule: {cron: "@yearly"}}
+                      hung: {command: [/bin/sleep, "600"], schedule: {cron: "@yearly"}}
                       mail: {queue: {}}
                     """)
+                try cluster.expectCommand("holdfast run-now hung")
+                let hung = try cluster.wait("hung", for: .running).token ?? 0
                 try cluster.expectCommand(
                     "holdfast queue add mail --key t -- false; "
                         + "holdfast queue wait mail t --timeout 60s", status: 1)
@@ -42,6 +45,7 @@ extension EndToEndTests {
                     ("stop web", "holdfast ps web | grep '^web  *stopped'"),
                     ("start web", "holdfast whereis web"),
                     ("run-now report", "holdfast ps report | grep 'exited 0'"),
+                    ("stop-run hung \(hung)", "holdfast ps hung | grep '^hung  *scheduled'"),
                     ("pause report", "holdfast timers | grep paused"),
                     ("resume report", "! holdfast timers | grep paused"),
                     ("pause-queue mail", "holdfast ps mail | grep paused"),
