@@ -85,6 +85,13 @@ import Testing
         #expect(simulation.violation == nil)
     }
 
+    /// Returns whether a job outlives its lease, without the checks of the state that would fail first.
+    private static func runsTwice(_ settings: SimulationSettings) -> Bool {
+        var simulation = Simulation.$checksState.withValue(false) { Simulation(settings) }
+        simulation.runToEnd()
+        return [.mutualExclusion, .noExecutionAfterClose].contains(simulation.violation?.rule)
+    }
+
     @Test("The checker detects lease settings that violate S6")
     func unsafeLeaseSettings() {
         let found = (UInt64(1)...20).contains { seed in
@@ -93,10 +100,7 @@ import Testing
             settings.faultPhase = .seconds(120)
             settings.plan.isolations = 4
             settings.plan.requests = 1
-            var simulation = Simulation(settings)
-            simulation.runToEnd()
-            return simulation.violation?.rule == .mutualExclusion
-                || simulation.violation?.rule == .noExecutionAfterClose
+            return Self.runsTwice(settings)
         }
         #expect(found)
     }
@@ -110,10 +114,7 @@ import Testing
             settings.faultPhase = .seconds(240)
             settings.plan.isolations = 4
             settings.plan.requests = 1
-            var simulation = Simulation(settings)
-            simulation.runToEnd()
-            return simulation.violation?.rule == .mutualExclusion
-                || simulation.violation?.rule == .noExecutionAfterClose
+            return Self.runsTwice(settings)
         }
         #expect(found)
     }
