@@ -52,16 +52,23 @@ struct JobsFileComparison {
         let others = current.filter { !declared.contains($0.key) }.sorted { $0.key < $1.key }
         self.undeclared = others.map(\.value.document).filter { ownSets.contains($0.set) }
         // Two queues do not double anything, because each has its own tasks.
-        let twins = Dictionary(grouping: others.filter { $0.value.spec?.hasOwnProcess == true }) {
+        let jobs = others.filter { $0.value.spec?.hasOwnProcess == true }
+        var own = Dictionary(grouping: jobs.filter { ownSets.contains($0.value.document.set) }) {
             $0.value.spec?.identifyingCommand
         }
-        var renamed: Set<Key> = []
+        let foreign = Dictionary(
+            grouping: jobs.filter {
+                !ownSets.contains($0.value.document.set) && $0.value.document.mayRun
+            }
+        ) { $0.value.spec?.commandInContext }
         for job in file.jobs {
             // The instances of one template share a command.
-            let twins = (job.spec.hasOwnProcess ? twins[job.spec.identifyingCommand] ?? [] : [])
-                .lazy
-                .filter { job.key.template == nil || $0.key.template != job.key.template }
-            let predecessors = twins.filter { ownSets.contains($0.value.document.set) }
+            func isTwin(_ key: Key) -> Bool {
+                job.spec.hasOwnProcess
+                    && (job.key.template == nil || key.template != job.key.template)
+            }
+            let command = job.spec.identifyingCommand
+            let predecessors = (own[command] ?? []).lazy.filter { isTwin($0.key) }
             if let (document, spec) = current[job.key] {
                 // A stream has no name, so only another command shows that it is another file.
                 let isChanged =
@@ -80,7 +87,7 @@ struct JobsFileComparison {
                 }
                 continue
             }
-            for (key, old) in predecessors where renamed.insert(key).inserted {
+            for (key, old) in predecessors {
                 if old.document.mayRun {
                     self.renames.append(Rename(old: old.document, new: job.key))
                 }
@@ -89,11 +96,11 @@ struct JobsFileComparison {
                 self.warnings.append(
                     "'\(key)' is \(state), but the new job '\(job.key)' will run its command")
             }
-            let copy = twins.first {
-                $0.value.document.mayRun && $0.value.spec?.directory == job.spec.directory
-                    && $0.value.spec?.user == job.spec.user
+            guard predecessors.isEmpty else {
+                own[command]?.removeAll { isTwin($0.key) }
+                continue
             }
-            if let copy, predecessors.isEmpty {
+            if let copy = foreign[job.spec.commandInContext]?.first(where: { isTwin($0.key) }) {
                 self.warnings.append(
                     "the new job '\(job.key)' has the command of '\(copy.key)', and both will run; if you "
                         + "have renamed it, run 'holdfast delete \(shell: copy.key)'")
@@ -163,6 +170,10 @@ extension JobSpec {
     /// What the job executes, on the host or in its container.
     fileprivate var identifyingCommand: [String] {
         self.container.map { [$0.image] + $0.command } ?? self.command
+    }
+
+    fileprivate var commandInContext: [String] {
+        [self.user ?? "", self.directory ?? ""] + self.identifyingCommand
     }
 }
 
