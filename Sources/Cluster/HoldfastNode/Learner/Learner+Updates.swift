@@ -31,6 +31,7 @@ extension Learner.Chosen where Record == KeyRecord {
     ///   - token: The token of the holding, which is the counter of the ballot that granted it (P12).
     ///   - session: The local session.
     ///   - nonce: The nonce of the holding, or `nil` if it is not known.
+    /// - Returns: `true` if the holder must be stopped.
     func excludes(_ token: Token, of session: SessionID, nonce: Nonce?) -> Bool {
         let record = self.record
         guard record.token >= token || self.ballot.counter > token else { return false }

@@ -17,7 +17,9 @@ package enum ConsensusAction: Sendable {
 
 /// Shows the state on which safety depends, for the simulator's checks after each step (I48 to I59).
 extension Node {
-    /// Returns the actions since the last call. A node records none before the first call.
+    /// Returns the actions since the last call.
+    ///
+    /// A node records none before the first call.
     package mutating func popActions() -> [ConsensusAction] {
         exchange(&self.outbox.actions, with: []) ?? []
     }

@@ -160,7 +160,9 @@ package struct Placement: Hashable, Sendable {
         case zone = 3
     }
 
-    /// The labels that a host must have. Of several labels `host`, it must have one.
+    /// The labels that a host must have.
+    ///
+    /// Of several labels `host`, it must have one.
     package var require: [Label]
     package var prefer: [Label]
     package var spread: Spread

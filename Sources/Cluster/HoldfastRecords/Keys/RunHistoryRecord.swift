@@ -47,7 +47,9 @@ package struct RunHistoryRecord: StoredRecord, Hashable, Sendable {
         self.runs.removeFirst(max(old.count, self.runs.count - Self.maximumRunCount))
     }
 
-    /// Adds tick outcomes, ignoring duplicates. The texts of a run are only kept in `runs`.
+    /// Adds tick outcomes, ignoring duplicates.
+    ///
+    /// The texts of a run are only kept in `runs`.
     package mutating func add(ticks new: some Sequence<TickOutcome>) {
         for var tick in new {
             if case .ended(var result) = tick.kind {
