@@ -69,7 +69,9 @@ extension Simulation {
 
     /// Occasionally replaces an idle guard by its encoded state, as an upgrade does (G14).
     mutating func reloadGuard(on host: Int) {
-        guard self.statistics.events % 8 == 0, let machine = self.hosts[host].guardProcess else {
+        guard self.observesState, self.statistics.events % 8 == 0,
+            let machine = self.hosts[host].guardProcess
+        else {
             return
         }
         guard let decoded = try? GuardStateMachine(decoding: machine.encoded()) else {
