@@ -45,13 +45,14 @@ extension GuardLoop {
         guard now.holderElapsed(since: last) >= Self.killCheckPeriod else { return }
         self.killsCheckedAt = nil
         var stuck: [RunID] = []
+        var waiting: [Int] = []
         for slot in self.children.indices {
             guard self.children[slot]?.isKilled == true || self.children[slot]?.hasExited == true
             else { continue }
             // The event that reports the end may have been lost.
             self.refreshTreeState(slot)
             self.killsCheckedAt = now
-            if self.machine.waitsForLeftovers(slot) { self.reportLeftovers(slot) }
+            if self.machine.waitsForLeftovers(slot) { waiting.append(slot) }
             guard let child = self.children[slot], child.isKilled else { continue }
             self.children[slot]?.checksSinceKill += 1
             guard child.checksSinceKill + 1 >= Self.checksUntilStuck else { continue }
@@ -59,6 +60,8 @@ extension GuardLoop {
             // A shutdown does not wait for a halted child.
             if !self.machine.isHalted(slot) { self.verifyKill(slot) }
         }
+        // Users choose how many runs have leftovers, so each check inspects only a sample.
+        for slot in waiting.shuffled().prefix(8) { self.reportLeftovers(slot) }
         guard stuck != self.reportedStuck else { return }
         self.reportedStuck = stuck
         self.report(.stuck(stuck), attached: nil)
