@@ -167,7 +167,7 @@ struct JobsFileComparison {
 }
 
 extension JobSpec {
-    /// What the job executes, on the host or in its container.
+    /// The command that the job executes, on the host or in its container.
     fileprivate var identifyingCommand: [String] {
         self.container.map { [$0.image] + $0.command } ?? self.command
     }
@@ -180,7 +180,8 @@ extension JobSpec {
 extension KeyDocument {
     /// Whether the job has a run, or can get one without a user's `start`.
     fileprivate var mayRun: Bool {
-        self.host != nil || self.phase == .stopped && self.reason != nil
+        // Apart from a warning, a stopped job has a reason only if it starts on demand.
+        self.host != nil || self.phase == .stopped && self.reason != self.warning
             || self.desiredState == .running && self.phase != .finished
     }
 }
