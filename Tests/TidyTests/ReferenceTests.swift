@@ -112,7 +112,10 @@ struct ReferenceTests {
             }
             // A file that writes these defaults also accepts the ticks that they drop.
             guard !["schedule.overlap", "schedule.missed"].contains(match.1) else {
-                #expect(values[0] != values[1])
+                let schedules = values.compactMap { ($0 as Any as? [JobSpec])?.first?.schedule }
+                try #require(schedules.count == 2)
+                #expect(schedules[0].overlap == schedules[1].overlap)
+                #expect(schedules[0].missed == schedules[1].missed)
                 continue
             }
             #expect(values[0] == values[1], "the default of \(match.1) is not \(match.2)")
