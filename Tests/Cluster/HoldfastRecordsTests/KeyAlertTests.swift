@@ -100,7 +100,9 @@ struct KeyAlertTests {
         #expect(alertKind(.seconds(1001), []) == nil)
     }
 
-    @Test("C7: A tick that has not run makes its job overdue, unless somebody has asked for that")
+    @Test(
+        "C7: A tick that has not run makes its job overdue, unless its file or an operator allows that"
+    )
     func unrunTick() {
         func isOverdue(_ outcomes: [TickOutcome], _ change: (inout KeyRecord) -> Void = { _ in })
             -> Bool

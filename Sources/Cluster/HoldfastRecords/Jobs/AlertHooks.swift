@@ -221,15 +221,15 @@ extension KeyRecord {
         guard let latest = past.max(by: { $0.last < $1.last }), latest.last > state.since else {
             return nil
         }
-        let fate: String
+        let outcome: String
         switch latest.kind {
         case .skipped(let reason) where [.overlap, .queueFull].contains(reason):
             // mutant c7SkippedTickIsReported: false
             guard schedule.overlap == .skip, !schedule.acceptsSkips else { return nil }
-            fate = "skipped, because \(reason.text)"
+            outcome = "skipped, because \(reason.text)"
         case .missed(let reason) where ![.paused, .stopped].contains(reason):
             guard schedule.missed.run == .none, !schedule.acceptsMisses else { return nil }
-            fate = "missed, because \(reason.text)"
+            outcome = "missed, because \(reason.text)"
         case .skipped, .missed, .ended, .redefined: return nil
         }
         let first = TimestampFormat.format(latest.first, zone: .utc)
@@ -237,7 +237,8 @@ extension KeyRecord {
             latest.count > 1
             ? "\(latest.count) ticks since \(first) were" : "the tick at \(first) was"
         return KeyAlert(
-            .overdue, token: self.lastOutcome?.token ?? 0, host: nil, "overdue: \(ticks) \(fate)")
+            .overdue, token: self.lastOutcome?.token ?? 0, host: nil, "overdue: \(ticks) \(outcome)"
+        )
     }
 
     /// Returns whether an operator has paused the job, which suppresses its alerts.
