@@ -31,6 +31,7 @@ struct SimulatorTests {
         case .entries: ([2], [\.agentCrashes, \.isolations, \.bindingEnds])
         case .locks: ([1], [\.agentCrashes, \.isolations, \.lockGrants])
         case .queues: ([1], [\.tasks, \.taskRuns, \.poisonTaskCrashes, \.rivalOperations])
+        case .templates: ([1], [\.agentCrashes, \.launches])
         case .controllers:
             (
                 [1],

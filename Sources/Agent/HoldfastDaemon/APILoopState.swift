@@ -73,10 +73,10 @@ package final class APILoopState {
         self.problems = HostProblemReporter(service.cluster)
         self.problems.start()
         let ports = JobPortProxyController(
-            APIServiceContext(node: node, hostInfo: hostInfo), configuration, portListeners)
+            APIServiceContext(node: node, hostInfo: hostInfo), service.jobs.locator, configuration,
+            portListeners)
         self.ports = ports
         service.attach.ports = ports
-        service.jobs.ports = ports
         let audit = AuditTrail(node: node)
         let policy = HostJobLaunchPolicy(configuration, agentUserID: getuid())
         let prerequisites = PrerequisiteService(service.cluster.context, policy: policy)
@@ -165,7 +165,9 @@ package final class APILoopState {
             if EntryID(register)?.bucket.isInternal == false {
                 self.services.entries.log.appendGap()
             }
-        case .session, .host, .nextConfiguration: break
+        case .session(let host, let before, let now):
+            self.ports.observe(host, before: before, now.record)
+        case .host, .nextConfiguration: break
         }
     }
 
@@ -200,7 +202,7 @@ extension APILoopState {
             let remote = self.remoteAPI.map { self.listen($0, with: listeners) }
             // Job ports start last. By now no other agent has these sockets, and the host's own
             // addresses are bound.
-            self.ports.start(with: listeners)
+            self.ports.start(with: listeners, access: self.server.access)
             self.reportHandshakeFloods()
             return .andAllSucceed([page, remote].compactMap(\.self), on: self.node.loop)
         }.nonisolated()

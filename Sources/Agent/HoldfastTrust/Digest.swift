@@ -1,10 +1,10 @@
 internal import COpenSSL
 
 /// SHA-256, HMAC and constant-time comparison, implemented with OpenSSL.
-enum Digest {
+package enum Digest {
     private static let size = 32
 
-    static func sha256(of bytes: [UInt8]) -> [UInt8] {
+    package static func sha256(of bytes: [UInt8]) -> [UInt8] {
         [UInt8](unsafeUninitializedCapacity: Self.size) { buffer, count in
             var written: UInt32 = 0
             let status = EVP_Digest(

@@ -24,8 +24,8 @@ var (
 	ErrInvalidRequest = errors.New("invalid request")
 	// ErrBusy means that another process held the lock until the deadline.
 	ErrBusy = errors.New("lock busy")
-	// ErrNotReady means that the job of Run has ended, or was not ready in time. It remains defined,
-	// and may still start.
+	// ErrNotReady means that the job of Run or Connect has ended, or was not ready in time. It may
+	// still start.
 	ErrNotReady = errors.New("job not ready")
 	// ErrLockLost means that the lock was lost, so the work under it may be incomplete.
 	ErrLockLost = errors.New("lock lost")

@@ -12,8 +12,8 @@ package struct ControllerManager: Sendable {
     package struct Settings: Sendable {
         /// The key prefix of the jobs that run alert hooks.
         var hookPrefix: String
-        /// The key prefixes of the jobs that are deleted some time after they finish.
-        var temporaryPrefixes: [String]
+        /// How long a failed key of a template is kept after its restart delay, if no caller comes.
+        package var failedKeyRetention = Duration.seconds(600)
         /// Adds details for the operator to the text of a job's alert.
         package var explain: @Sendable (KeyAlert, Key, KeyRecord, ClusterCache) -> KeyAlert = {
             alert, _, _, _ in alert
@@ -25,10 +25,7 @@ package struct ControllerManager: Sendable {
         /// The maximum number of jobs with outcomes that are not in their run history yet.
         package var maxPendingHistories = 20_000
 
-        package init(hookPrefix: String, temporaryPrefixes: [String]) {
-            self.hookPrefix = hookPrefix
-            self.temporaryPrefixes = temporaryPrefixes
-        }
+        package init(hookPrefix: String) { self.hookPrefix = hookPrefix }
     }
 
     private var runners: [any AnyControllerRunner]
@@ -50,6 +47,8 @@ package struct ControllerManager: Sendable {
             ControllerRunner(AddressReservationController()),
             ControllerRunner(InvitationController()),
             ControllerRunner(AgreedSequenceController(randomness: randomness)),
+            ControllerRunner(KeyDemandController()),
+            ControllerRunner(TemplateKeyController(retention: settings.failedKeyRetention)),
         ]
     }
 

@@ -26,11 +26,13 @@ package enum ControllerOperation: Sendable {
     case reportProblems(HostName, [HostProblem])
     /// Binds floating addresses to a run that holds its key (C31).
     case reserveAddresses([IPPrefix], for: EntryBoundKeyHolding)
+    /// Finds or starts the run of a key for a caller, with the token of its last pending answer.
+    case locate(Key, after: Token?)
 
     /// The internal entry that the operation changes.
     var entry: EntryID? {
         switch self {
-        case .deploy, .cancelDeployment, .reserveAddresses: nil
+        case .deploy, .cancelDeployment, .reserveAddresses, .locate: nil
         case .saveRevision(let key, _): RevisionHistory.entry(of: key)
         case .createInvitation(let id, _, _), .useInvitation(let id, _): EntryID(invitation: id)
         case .allocate(let name, _), .hostNumber(let name), .resumeSequence(let name, _):
@@ -47,6 +49,7 @@ package typealias ControllerOperationID = UInt64
 /// The outcome of a `ControllerOperation`.
 package enum ControllerOperationResult: Equatable, Sendable {
     case done
+    case location(KeyLocation)
     /// `superseded` has the deployments that this request has ended, even if it was then refused.
     case deployment(DeploymentRequest.Result, superseded: [UInt64])
     case numbers(ClosedRange<UInt64>)

@@ -355,6 +355,7 @@ package struct Node: ~Copyable, Sendable {
         // mutant m4CloneIsSilent: ()
         case .machineCloned: self.stopAsClone()
         case .processExited(let process): self.boundProcessDidExit(process)
+        case .runClosedAsIdle(let key, let token): self.stopIdleRun(key, token)
         case .requested(let id, let request): self.handleRequest(request, id)
         case .timeZoneLoaded(let name, let rules, let failure):
             self.didLoadZone(name, rules, failure: failure)

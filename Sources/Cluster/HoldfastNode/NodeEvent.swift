@@ -48,6 +48,8 @@ package enum NodeEvent: Equatable, Sendable {
         RunID, reason: String, cause: LaunchFailureCause? = nil, isTransient: Bool = false)
     /// A process that entries are bound to has exited (`NodeEffect.watchProcess`).
     case processExited(ProcessIdentity)
+    /// A local run has had no connection for its `idle_timeout`, and will get no other (C39).
+    case runClosedAsIdle(Key, Token)
     case requested(RequestID, NodeRequest)
     /// The driver has loaded the rules of a time zone (`NodeEffect.loadTimeZone`), or has failed
     /// to.
@@ -158,6 +160,8 @@ package enum RequestedJobChange: Hashable, Sendable {
     case removeRevision(UInt64)
     case start
     case stop
+    /// Stops a key even if it is absent, with the job that its template would give it (C38).
+    case stopTemplateKey(JobSpec)
     case restart
     case automatic(AutomaticJobChange)
     case move(to: HostName)

@@ -38,7 +38,7 @@ struct ProxyStreamResourceLimitsTests {
                 proxy.set(route, of: key)
                 proxy.leaseDeadline = .distantFuture
                 let portListeners = JobPortListeners(proxy, sockets: Listeners())
-                portListeners.set([
+                portListeners.update([
                     key: .init(
                         address: address, connectTimeout: .seconds(60), hasProxyHeader: false)
                 ])
@@ -80,8 +80,8 @@ struct ProxyStreamResourceLimitsTests {
 
         func stop() {
             try? self.loop.submit { [listeners, key] in
-                listeners.value.set([:])
-                listeners.value.proxy.set(nil, of: key)
+                listeners.value.update([key: nil])
+                listeners.value.proxy.set(PortProxy.Route(token: .max), of: key)
             }.wait()
         }
     }

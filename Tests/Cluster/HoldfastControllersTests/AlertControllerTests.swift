@@ -68,7 +68,7 @@ struct AlertControllerTests {
                 (cache.health.isCacheComplete, cache.health.knowsClusterTime) = (true, true)
                 cache.health.openSession = SessionID(host: host, epoch: 1)
                 let manager = ControllerManager(
-                    .init(hookPrefix: "alerts/", temporaryPrefixes: []),
+                    .init(hookPrefix: "alerts/"),
                     randomness: SeededRandom(seed: 1))
                 self.agents.append((cache, manager))
             }

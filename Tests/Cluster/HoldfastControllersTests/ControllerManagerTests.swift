@@ -16,7 +16,7 @@ struct ControllerManagerTests {
 
         var cache: ClusterCache
         var manager = ControllerManager(
-            .init(hookPrefix: "alerts/", temporaryPrefixes: []), randomness: SeededRandom(seed: 1))
+            .init(hookPrefix: "alerts/"), randomness: SeededRandom(seed: 1))
         var requests: [(id: RequestID, request: NodeRequest)] = []
         var replies: [ControllerOperationID: ControllerOperationResult] = [:]
 

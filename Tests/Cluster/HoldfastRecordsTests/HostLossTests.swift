@@ -95,7 +95,7 @@ struct HostLossTests {
     }
 
     @Test(
-        "A run that overtakes a stop is not finished or delayed by the end of the old run",
+        "A start that overtakes a stop is not finished or delayed by the end of the old run",
         arguments: [false, true],
         [RestartPolicy(condition: .never), RestartPolicy(delay: .seconds(9))])
     func runDuringStop(isLost: Bool, restart: RestartPolicy) throws {
@@ -107,7 +107,7 @@ struct HostLossTests {
             .run(spec, request: Self.nonce),
             .claim(session: Fixture.session("h1", 1), nonce: Self.nonce, at: Self.now),
             .started(nonce: Self.nonce, processID: 7, at: Self.now),
-            .stop(request: Self.nonce), .run(spec, request: Self.nonce),
+            .stop(request: Self.nonce), .start(request: Self.nonce, at: Self.now),
         ] {
             if case .write(let next) = change.apply(
                 to: record, counter: 5, isClosed: { _ in false })

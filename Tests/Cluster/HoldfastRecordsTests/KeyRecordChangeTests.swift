@@ -387,18 +387,13 @@ struct KeyRecordChangeTests {
             before: Fixture.defined { $0.job?.isTransient = true },
             change: .run(Fixture.spec, request: request), result: .keep(.already)),
         Row(
-            title: "run: an identical request skips the restart delay",
+            title: "run: an identical request keeps the restart delay",
             before: Fixture.defined {
                 $0.job?.isTransient = true
                 $0.delay = .seconds(5)
                 $0.restarts = 3
             },
-            change: .run(Fixture.spec, request: request),
-            result: .write(
-                Fixture.defined {
-                    $0.job?.isTransient = true
-                    $0.lastRequest = request
-                })),
+            change: .run(Fixture.spec, request: request), result: .keep(.already)),
         Row(
             title: "run: an identical request runs a finished job again",
             before: Fixture.defined {

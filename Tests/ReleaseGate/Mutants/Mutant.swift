@@ -827,6 +827,23 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c21EndPrecedesNextTick
     /// A connection starts an on-demand job that a user has stopped.
     case c23StoppedJobStaysStopped
+    /// `run` or a caller starts a key that a user has stopped.
+    case c23RunObeysStop
+
+    /// A stream that names an earlier run reaches the present one.
+    case c39StreamNamesRun
+    /// A run that is stopped as idle still accepts streams.
+    case c39IdleRunIsClosed
+    /// A host launches a key with the copy of the template that a voter had cached.
+    case c38TemplateIsReadAfterClaim
+    /// A failed key restarts without a caller.
+    case c38RestartNeedsCaller
+    /// A caller ends the restart delay of a failed key.
+    case c38FailedKeyKeepsDelay
+    /// A key keeps its record after its process has ended.
+    case c38EndedKeyIsForgotten
+    /// The keys of a template continue after it was stopped, restarted or deleted.
+    case c38KeysOfStoppedTemplateEnd
     /// A slot takes a turn that it has skipped.
     case c22SkippedTurnIsRefused
     /// The withdrawal of a task stops it if it has already started.

@@ -19,5 +19,15 @@ extension MutationTest {
         Self.randomized(.controllers, .c14OwnWriteOnly, violates: [.uniqueNumbers]),
         Self.randomized(.controllers, .c24EachTaskIsReported, violates: [.alerts]),
         Self.randomized(.controllers, .c24TaskIsReportedOnce, violates: [.alerts]),
+        Self.randomized(.templates, .c39StreamNamesRun, violates: [.streamsAreSpared]),
+        Self.randomized(.templates, .c39IdleRunIsClosed, violates: [.streamsAreSpared]),
+        Self.randomized(.templates, .c23RunObeysStop, violates: [.stoppedKeysStayDown]),
+        Self.randomized(
+            .templates, .c38TemplateIsReadAfterClaim,
+            violates: [.launchIsCurrent, .stoppedKeysStayDown]),
+        Self.randomized(.templates, .c38RestartNeedsCaller, violates: [.startsNeedCallers]),
+        Self.randomized(.templates, .c38FailedKeyKeepsDelay, violates: [.startsNeedCallers]),
+        Self.randomized(.templates, .c38EndedKeyIsForgotten, violates: [.keysAreForgotten]),
+        Self.randomized(.templates, .c38KeysOfStoppedTemplateEnd, violates: [.keysAreForgotten]),
     ]
 }

@@ -1,7 +1,9 @@
 """Runs one step of the clients' conformance suite. ClientConformance.swift describes the steps."""
 
 import concurrent.futures
+import contextlib
 import os
+import random
 import subprocess
 import sys
 import threading
@@ -132,6 +134,25 @@ def run(key: str, program: str, field: str, seconds: str) -> None:
     with concurrent.futures.ThreadPoolExecutor(10) as pool:
         for process in pool.map(call, range(10)):
             say("process", process.host, process.pid, process.token)
+
+
+def ask(key: str) -> str:
+    with client.connect(key) as connection:
+        return connection.makefile().read()
+
+
+def connect(key: str) -> None:
+    say("answer", ask(key))
+
+
+def tally(template: str, trace: str, stop_file: str) -> None:
+    file = os.open(trace, os.O_WRONLY | os.O_APPEND)
+    while not os.path.exists(stop_file):
+        key, start = f"{template}{random.randint(1, 4)}", time.monotonic_ns()
+        with contextlib.suppress(holdfast.Error, OSError):
+            if answer := ask(key):
+                os.write(file, f"{key} {start} {time.monotonic_ns()} {answer}\n".encode())
+        time.sleep(random.uniform(0, 0.4))
 
 
 def remove(key: str) -> None:

@@ -72,6 +72,7 @@ package struct Simulation: Sendable {
     var leaseDurations: [Int: Duration] = [:]
     var workload: QueueWorkload
     var controllers = ControllerWorkload()
+    var templates = TemplateWorkload()
     var deployments = DeploymentWorkload()
     var resource: SimulatedResource
     var membershipOperator = SimulatedOperator()
@@ -191,6 +192,7 @@ package struct Simulation: Sendable {
             self.requireEndedBindingsDeleted()
             self.requireFinishedTasks()
             self.requireReconciled()
+            self.requireForgottenKeys()
         }
         self.logFinalState()
         if self.violation == nil {

@@ -50,6 +50,8 @@ package struct SimulationSettings: Sendable {
     package var hasQueues = false
     /// Whether agents run all controllers, and clients give them work.
     package var hasControllers = false
+    /// Whether callers connect to the keys of a stored template.
+    package var hasStoredTemplate = false
     /// Whether jobs have hooks, probes, dependencies and bad hosts, and clients move them.
     package var hasSupervision = false
     /// Whether jobs have dependencies, and drains and the loss of a host outlast the other faults.

@@ -230,6 +230,7 @@ final class DeploymentService {
             .prefix { $0.bucket == .jobRevisions && $0.key.template == template }.map(\.key)
         let known = self.node.sortedKeys().dropSortedPrefix { $0 < template }
             .prefix { $0.template == template }
+            .filter { self.node.cache.keys[$0]?.record.isTemplateKey != true }
         return known + Array(saved)
     }
 

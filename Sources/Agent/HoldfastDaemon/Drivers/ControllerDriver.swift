@@ -11,9 +11,7 @@ import NIOCore
 /// Confined to the API loop.
 final class ControllerDriver {
     static var defaultSettings: ControllerManager.Settings {
-        var settings = ControllerManager.Settings(
-            hookPrefix: ReservedKeyPrefixes.alerts, temporaryPrefixes: ReservedKeyPrefixes.temporary
-        )
+        var settings = ControllerManager.Settings(hookPrefix: ReservedKeyPrefixes.alerts)
         settings.explain = { alert, key, record, cache in cache.explain(alert, of: key, record) }
         settings.explainTask = { $0.withRetryHint(for: $1) }
         return settings

@@ -1,5 +1,6 @@
 import HoldfastAPI
 import HoldfastCore
+import HoldfastJSON
 import HoldfastRecords
 import HoldfastServer
 import HoldfastSpec
@@ -119,10 +120,25 @@ extension JobService {
     ) {
         router.handle(.runJob) { request in
             let (key, rights) = (request[.key], PrivilegeEscalationCheck(for: request, policy))
-            let (role, owner) = (request.role, request[.attach])
+            let (role, owner, requiresReady) = (
+                request.role, request[.attach], request[.requireReady]
+            )
             request.decode(inBackground: role == .operator) { body in
                 var job = try Self.job(body, of: key, fieldPath: "")
                 job.role = role
+                if body.fields[JobField.restart.rawValue].map(Self.hasPolicy) != true,
+                    job.hasOwnProcess
+                {
+                    job.restart.condition = .onFailure
+                }
+                guard job.maxInstances == nil else {
+                    throw APIFailure.invalidBody(
+                        "max_instances", "a template must be applied with PUT /v1/jobs")
+                }
+                guard job.hasOwnProcess || !requiresReady else {
+                    throw APIFailure.invalidBody(
+                        job.queue == nil ? "cluster_alerts" : "queue", "such a job has no process")
+                }
                 guard job.schedule == nil else {
                     throw APIFailure.invalidBody(
                         "schedule", "a scheduled job must be applied with PUT /v1/jobs")
@@ -142,9 +158,10 @@ extension JobService {
                 admission.admit(
                     .jobs([key], in: self.node.cache), for: request, else: "cannot run '\(key)'"
                 ) {
-                    let run = request[.requireReady] ? self.runUntilReady : self.run
                     request.cancelOnDisconnect(
-                        run(key, job, request[.wait], request.auditor, self.reply(to: request)))
+                        self.run(
+                            key, job, wait: request[.wait], requiresReady: requiresReady,
+                            auditor: request.auditor, self.reply(to: request)))
                 }
             }
         }
@@ -167,6 +184,11 @@ extension JobService {
                 }.start()
             }
         }
+    }
+
+    /// Returns whether the value of a job's `restart` field sets the policy.
+    private static func hasPolicy(_ restart: JSON) -> Bool {
+        if case .string = restart { true } else { restart["policy"] != nil }
     }
 
     /// Calls `body` with the query of a log request and with the check of the job's user.

@@ -121,6 +121,10 @@ extension JobService {
         if job.spec.isClusterAlerts {
             return Self.moveError(key, why: "it has no process of its own", next: place)
         }
+        if record.isTemplate || record.isTemplateKey {
+            return Self.moveError(
+                key, why: "a template places each key when it starts", next: place)
+        }
         if job.spec.queue != nil || record.task != nil {
             return Self.moveError(key, why: "a queue places each of its tasks", next: place)
         }

@@ -25,8 +25,7 @@ final class JobService {
 
     let context: APIServiceContext
     let waiters: KeyStateWaiters
-    /// The proxy of the jobs' ports, which `run` waits for.
-    var ports: JobPortProxyController?
+    let locator: KeyLocator
     private let relay: LogRelay
     var node: APILoopNodeClient { self.context.node }
 
@@ -34,6 +33,7 @@ final class JobService {
         self.context = context
         self.waiters = waiters
         self.relay = relay
+        self.locator = KeyLocator(context)
     }
 
     // MARK: Reads
@@ -63,7 +63,7 @@ final class JobService {
             }
             return completion.cancel
         }
-        self.node.request(.read(key)) { response in
+        self.locator.read(key) { response in
             self.awaitHolderLiveness(key, response) {
                 self.completeWhereis(key, start: start, wait: wait, response, auditor, completion)
             }
@@ -123,6 +123,7 @@ final class JobService {
             completion(.failure(self.context.unknownKey(key)))
             return
         }
+        if record.isTemplate { return self.describeTemplate(key, completion) }
         if start, AutomaticJobChange.startForLookup.affects(record) {
             self.node.request(.change(key, .automatic(.startForLookup))) { response in
                 auditor.record("start", of: key, response)
@@ -138,7 +139,7 @@ final class JobService {
             until: Self.isRunning, record, completion)
     }
 
-    private static func isRunning(_ document: KeyDocument) -> Bool {
+    static func isRunning(_ document: KeyDocument) -> Bool {
         switch document.phase {
         case .running, .locked, .failed, .finished: true
         case .scheduled, .pending, .backoff: document.tasks != nil || document.isClusterAlerts
@@ -148,7 +149,8 @@ final class JobService {
 
     /// Replies with one page of jobs and locks.
     ///
-    /// Alert deliveries are included only if the prefix selects nothing else.
+    /// Alert deliveries are included only if the prefix selects nothing else, and so are the keys of a
+    /// stored template, unless they are leaving a drained host or have outlived it.
     ///
     /// An empty `states` includes all states. Keys in other states do not count toward the limit,
     /// but a page examines a bounded number of keys, so it can be empty and still have a next page.
@@ -163,6 +165,7 @@ final class JobService {
             list.keys.reserveCapacity(min(range.limit, builder.cache.keys.count))
             var (count, last) = (0, Key?.none)
             let listsDeliveries = ReservedKeyPrefixes.isAlertDelivery(range.prefix)
+            let listsTemplateKeys = range.prefix.utf8.contains(UInt8(ascii: "@"))
             let keys = self.node.sortedKeys().dropSortedPrefix { range.starts(after: $0) }
             for key in keys {
                 guard range.contains(key) else { break }
@@ -170,6 +173,9 @@ final class JobService {
                 let record = builder.cache.keys[key]?.record
                 let isListed = record.map {
                     ($0.isListed(key)
+                        || $0.isTemplateKey
+                            && (listsTemplateKeys || builder.cache.template(of: key) == nil
+                                || builder.drainMove(ofTemplateKey: $0) != nil)
                         || $0.isInUse && (listsDeliveries || key == ClusterAlerts.key))
                         && (!onlyDependents || $0.job?.spec.dependencies.isEmpty == false)
                 }
@@ -265,81 +271,6 @@ final class JobService {
             exit: .badData)
     }
 
-    /// Defines and starts a job, or replies with its status if it already exists.
-    @discardableResult
-    func run(
-        _ key: Key, _ job: JobSpec, wait: Duration?, auditor: Auditor = .disabled,
-        _ completion: @escaping ReplyHandler<KeyDocument>
-    ) -> Cancellation {
-        if let failure = self.context.validationFailure(for: [(key, job)]) {
-            completion(.failure(failure))
-            return {}
-        }
-        return self.context.checkDependencies(
-            of: [(key, job)], onFailure: { completion(.failure($0)) },
-            then: {
-                let awaited = job.dependencies.first {
-                    self.node.cache.keys[$0]?.record.delaysChange(ofDependent: nil) == true
-                }
-                guard let awaited else {
-                    return self.declareAndStart(key, job, wait: wait, auditor, completion)
-                }
-                completion(
-                    .failure(
-                        APIFailure(
-                            status: 409, summary: "cannot run job '\(key)'",
-                            why:
-                                "the new definition of its dependency '\(awaited)' has yet to succeed",
-                            next: "see 'holdfast show \(shell: awaited)'; nothing was changed",
-                            exit: .badData)))
-                return {}
-            })
-    }
-
-    private func declareAndStart(
-        _ key: Key, _ job: JobSpec, wait: Duration?, _ auditor: Auditor,
-        _ completion: @escaping ReplyHandler<KeyDocument>
-    ) -> Cancellation {
-        let completion = CancellableReply(completion)
-        self.node.request(.change(key, .run(job))) { response in
-            auditor.record("run", of: key, response)
-            // Another client's run that is still starting is awaited too.
-            if case .refused(.running, let record) = response,
-                record?.holder?.generation == record?.job?.generation
-            {
-                self.completeChange(
-                    key, response, "run", wait: wait, until: { $0.phase != .starting }, completion)
-                return
-            }
-            if case .refused(.declared, let record) = response {
-                completion(.failure(Self.declaredJobError(key, record)))
-                return
-            }
-            self.completeChange(key, response, "run", wait: wait, until: Self.isRunning, completion)
-        }
-        return completion.cancel
-    }
-
-    private static func declaredJobError(_ key: Key, _ record: KeyRecord?) -> APIFailure {
-        if record?.job?.spec.queue != nil {
-            return APIFailure(
-                status: 409, summary: "cannot run a command as '\(key)'",
-                why: "the name is in use by a queue",
-                next: "use 'holdfast queue add', or choose another name; nothing was changed",
-                exit: .badData)
-        }
-        let isScheduled = record?.isScheduled ?? false
-        let next =
-            isScheduled && record?.job?.isWanted == true
-            ? "run it now with 'holdfast run-now \(shell: key)'"
-            : "start it with 'holdfast start \(shell: key)'"
-        return APIFailure(
-            status: 409, summary: "cannot run another command as '\(key)'",
-            why: "a jobs file defines a \(isScheduled ? "scheduled " : "")job with this name, "
-                + "and the job is not running",
-            next: next + ", or choose another name; nothing was changed", exit: .badData)
-    }
-
     /// Deletes a job, and waits for its run to exit if `waits` is set.
     ///
     /// If `revision` is set, a job that has another revision is not deleted.
@@ -356,10 +287,11 @@ final class JobService {
             ) { response, job in
                 auditor.record("delete", of: key, response)
                 let grace = job?.spec.stop.grace ?? .seconds(10)
-                self.awaitExit(
-                    key, response, "delete",
-                    wait: waits ? min(grace + .seconds(5), Self.deleteTimeout) : nil,
-                    completion)
+                let wait = waits ? min(grace + .seconds(5), Self.deleteTimeout) : nil
+                if waits, response.isChosen, key.template == key {
+                    return self.describeTemplate(key, wait: wait, completion)
+                }
+                self.awaitExit(key, response, "delete", wait: wait, completion)
             }
         }
         let cached = self.node.cache.keys[key]?.record
@@ -388,9 +320,23 @@ final class JobService {
         _ completion: @escaping ReplyHandler<KeyDocument>
     ) -> Cancellation {
         let completion = CancellableReply(completion)
-        self.node.request(.change(key, .stop)) { response in
+        func finish(_ response: NodeResponse) {
             auditor.record("stop", of: key, response)
+            guard response.currentRecord?.isTemplate != true else {
+                return self.describeTemplate(key, wait: wait, completion)
+            }
             self.awaitExit(key, response, "stop", wait: wait, completion)
+        }
+        self.node.request(.change(key, .stop)) { response in
+            guard case .refused(.unknownKey, _) = response, let template = key.storedTemplate else {
+                return finish(response)
+            }
+            // C38: the key must stay stopped even if it has no process at the moment.
+            self.node.request(.read(template)) { found in
+                guard case .chosen(let record) = found else { return finish(found.asReadFailure) }
+                guard let spec = record?.specForKeys else { return finish(response) }
+                self.node.request(.change(key, .stopTemplateKey(spec)), finish)
+            }
         }
         return completion.cancel
     }
@@ -501,8 +447,23 @@ final class JobService {
         let completion = CancellableReply(completion)
         self.node.request(.change(key, change)) { response in
             auditor.record(verb, of: key, response)
-            self.completeChange(
-                key, response, verb, wait: wait, until: Self.hasStarted(response), completion)
+            let record = response.currentRecord
+            func finish() {
+                self.completeChange(
+                    key, response, verb, wait: wait, until: Self.hasStarted(response), completion)
+            }
+            if record?.isTemplate == true {
+                return self.describeTemplate(key, wait: change == .restart ? wait : nil, completion)
+            }
+            guard key.storedTemplate != nil, record?.job == nil || record?.isTemplateKey == true
+            else { return finish() }
+            if case .refused(.unknownKey, _) = response {} else if record == nil { return finish() }
+            // C38: the change has only cleared the key, which starts as it does for any caller.
+            self.locator.read(key) { _ in
+                guard self.node.cache.template(of: key) != nil else { return finish() }
+                let old = record?.shouldRun == false ? record?.token : nil
+                self.startTemplateKey(key, above: old ?? 0, wait: wait, completion)
+            }
         }
         return completion.cancel
     }
@@ -598,7 +559,7 @@ final class JobService {
         // the key.
         let unsubscribe = query.follow ? self.node.subscribe(to: key) : {}
         var (isCancelled, stopStream) = (false, Cancellation?.none)
-        self.node.request(.read(key)) { response in
+        self.locator.read(key) { response in
             guard !isCancelled else { return }
             guard case .chosen = response else {
                 return subscriber(
@@ -617,9 +578,15 @@ final class JobService {
         _ key: Key, _ query: LogQuery, _ refusal: @escaping (_ user: String?) -> APIFailure?,
         _ subscriber: @escaping Subscriber<LogStreamEvent>
     ) -> Cancellation {
-        let record = self.node.cache.keys[key]?.record
-        guard let record, record.isInUse else {
+        let record = self.node.cache.keys[key]?.record ?? KeyRecord()
+        // The logs of a template's key outlive it.
+        let isForgotten = !record.isInUse && self.node.cache.template(of: key) != nil
+        guard record.isInUse || isForgotten else {
             subscriber(.ended(self.context.unknownKey(key)))
+            return {}
+        }
+        guard !record.isTemplate else {
+            subscriber(.ended(.isTemplate("cannot read the log of '\(key)'", key)))
             return {}
         }
         if let lock = record.lock {
@@ -664,12 +631,10 @@ final class JobService {
                 }, isShown: { canReadAllRuns || $0.isFromRun(after: job?.visibleRunFloor ?? 0) },
                 subscriber)
             return follower.start(from: source, lines: query.lines) {
-                [events = self.node.events] in
-                let reconsider = $0
-                return events.subscribe { if $0.event.key == key { reconsider() } }
+                self.waiters.observe(key, $0)
             }
         }
-        guard source != nil else {
+        guard source != nil || isForgotten || record.isTemplateKey else {
             subscriber(.opened)
             subscriber(.ended(nil))
             return {}

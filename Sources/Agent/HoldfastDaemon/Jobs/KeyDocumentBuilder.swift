@@ -71,12 +71,21 @@ struct KeyDocumentBuilder {
         {
             (document.tasks, document.last) = (self.queue(key, record), nil)
         }
+        if record.isTemplate || record.job == nil && self.cache.stoppingKeyCount(of: key) > 0 {
+            document.instances = self.instances(of: key, record)
+        }
+        if record.isTemplateKey { document.template = key.template?.text }
         document.failure = self.failure(key, record).map {
             KeyDocument.Failure(self.cache.explain($0, of: key, record))
         }
         let obstacles = self.cache.restartObstacles(ofRunning: key, record)
         document.blockedBy = obstacles.isEmpty ? nil : obstacles.map(\.key.text)
         document.warning = obstacles.first?.obstacleText ?? self.warning(record)
+        if let limit = record.job?.spec.maxInstances,
+            self.cache.templateKeys[key]?.activeCount ?? 0 >= limit
+        {
+            document.warning = "new keys are refused, because 'max_instances' is \(limit)"
+        }
         document.move = self.move(key, record)
         if let move = document.move, move.state == .failed, record.move?.drain != nil,
             state == .running,
@@ -87,7 +96,12 @@ struct KeyDocumentBuilder {
         // `last` already describes a failure that consists of the last run.
         let isNewToReader =
             document.tasks != nil || [.overdue, .notStarted].contains(document.failure?.kind)
-        if let problem = (isNewToReader ? document.failure?.message : nil) ?? document.warning {
+        if record.isTemplate {
+            let parts = [reason, document.failure?.message, document.warning]
+            document.reason = parts.compactMap(\.self).joined(separator: "; ")
+        } else if let problem = (isNewToReader ? document.failure?.message : nil)
+            ?? document.warning
+        {
             let isRedundant =
                 reason == problem
                 || document.failure?.kind == .overdue
@@ -138,7 +152,28 @@ struct KeyDocumentBuilder {
         return document
     }
 
+    private func instances(of template: Key, _ record: KeyRecord) -> KeyDocument.Instances {
+        var counts = KeyDocument.Instances()
+        guard let index = self.cache.templateKeys[template] else { return counts }
+        (counts.running, counts.starting) = (index.runningCount, index.startingCount)
+        (counts.failed, counts.stopped) = (index.failed.count, index.stoppedCount)
+        counts.outdated = index.heldCount { record.keepsRunning($0) && !record.starts($0) }
+        return counts
+    }
+
+    /// Returns the move of a template's key off a drained host, which is complete once the key is forgotten.
+    func drainMove(ofTemplateKey record: KeyRecord) -> KeyDocument.Move? {
+        guard let session = record.holder?.session, let spec = record.job?.spec,
+            self.cache.hostRecords[session.host]?.isDrained(at: self.time) == true
+        else { return nil }
+        let mayLeave = self.candidates.contains { PlacementOrder.isEligible($0, spec.placement) }
+        return KeyDocument.Move(
+            state: mayLeave ? .moving : .blocked, from: session.host.text,
+            reason: mayLeave ? nil : "no other available host matches")
+    }
+
     private func move(_ key: Key, _ record: KeyRecord) -> KeyDocument.Move? {
+        guard !record.isTemplateKey else { return self.drainMove(ofTemplateKey: record) }
         func drain(of host: HostName) -> UInt64? {
             self.cache.hostRecords[host].flatMap {
                 $0.drain != nil && $0.isDrained(at: self.time) ? $0.drainCount : nil
@@ -174,7 +209,7 @@ struct KeyDocumentBuilder {
 
     /// Adds the fields that tell a waiting client whether the job is still expected to start.
     private func describeProgress(_ key: Key, _ record: KeyRecord, in document: inout KeyDocument) {
-        if document.phase == .stopping
+        if document.phase == .stopping && !record.isTemplate
             || document.phase == .starting && record.job?.spec.needsRunner == true
             || document.waitingFor != nil
                 && self.cache.isDependencyInProgress(of: key, record, at: self.time)
@@ -299,7 +334,8 @@ struct KeyDocumentBuilder {
     /// keys.
     func phase(_ key: Key, _ record: KeyRecord) -> KeyDocument.State {
         let isUnheld = record.lock == nil && record.holder == nil
-        guard isUnheld, record.idleReason == .none, record.job?.isWanted == true else {
+        guard isUnheld, !record.isTemplate, record.idleReason == .none, record.job?.isWanted == true
+        else {
             return self.phaseAndReason(key, record, nil, nil).0
         }
         if record.job?.spec.hasOwnProcess == false { return .scheduled }
@@ -377,6 +413,14 @@ struct KeyDocumentBuilder {
     ) -> (KeyDocument.State, String?) {
         guard !record.awaitsCreation else { return (.pending, "not created yet") }
         guard let job = record.job else { return (.unknown, nil) }
+        if record.isTemplate {
+            let counts = self.instances(of: key, record).text
+            guard self.cache.stoppingKeyCount(of: key) == 0 else { return (.stopping, counts) }
+            return (job.isWanted ? .scheduled : .stopped, counts)
+        }
+        if record.isFailedTemplateKey, job.canStartOnDemand {
+            return (.failed, "starts again for its next caller")
+        }
         let cause = self.waitCause(key, record)
         let waiting: KeyDocument.State = self.waitsForTick(record) ? .scheduled : .pending
         switch cause {
@@ -500,7 +544,7 @@ extension KeyDocument.Failure {
 extension KeyRecord {
     /// Returns whether lists and counts include this record as a job, queue or lock.
     func isListed(_ key: Key) -> Bool {
-        (self.isInUse || self.awaitsCreation) && !self.isIdleSlot
+        (self.isInUse || self.awaitsCreation) && !self.isIdleSlot && !self.isTemplateKey
             && self.job?.spec.isClusterAlerts != true
             && (self.lock != nil || !ReservedKeyPrefixes.isAlertDelivery(key.text))
     }

@@ -30,6 +30,7 @@ final class KeyStateWaiters {
 
     private let context: APIServiceContext
     private var waiters: [UInt64: Waiter] = [:]
+    private var observers: [Key: [UInt64: () -> Void]] = [:]
     private var lastWaiterID: UInt64 = 0
     private var node: APILoopNodeClient { self.context.node }
 
@@ -94,7 +95,18 @@ final class KeyStateWaiters {
             key, self.node.cache.keys[key]?.record, basis: .consistent)
     }
 
+    /// Calls `body` after each change and event of a key, until the returned function is called.
+    func observe(_ key: Key, _ body: @escaping () -> Void) -> Cancellation {
+        self.lastWaiterID += 1
+        self.observers[key, default: [:]][self.lastWaiterID] = body
+        return { [id = self.lastWaiterID] in
+            self.observers[key]?[id] = nil
+            if self.observers[key]?.isEmpty == true { self.observers[key] = nil }
+        }
+    }
+
     func reevaluate(_ key: Key) {
+        for observer in (self.observers[key] ?? [:]).values { observer() }
         guard self.waiters.contains(where: { $0.value.key == key }) else { return }
         // A job's state depends on which hosts are reachable, so refresh the node's health first.
         self.node.refresh {

@@ -13,6 +13,14 @@ extension LockService {
                 guard try body.id != nil || request.access.allowsLockName(key, for: peer) else {
                     return request.failWithoutGrant()
                 }
+                // The lock would keep the template from starting that key.
+                guard request.access.mayWrite(peer) || self.node.cache.template(of: key) == nil
+                else {
+                    throw APIFailure(
+                        status: 403, summary: "cannot lock '\(key)'",
+                        why: "the name belongs to a stored template", next: "choose another name",
+                        exit: .notPermitted)
+                }
                 func lock() {
                     request.streamLines {
                         self.lock(

@@ -61,7 +61,7 @@ package struct JobMetrics: Sendable {
                 ]
                 return job
             }
-            job.isUp = builder.phase(key, record) == .running
+            job.isUp = builder.phase(key, record) == (record.isTemplate ? .scheduled : .running)
             job.restartCount = record.totals?.restartCount ?? 0
             job.lastDurationSeconds = record.lastOutcome?.duration.inSeconds
             job.lastSuccessUnixSeconds = record.totals?.lastSuccessAt.map {
@@ -74,7 +74,7 @@ package struct JobMetrics: Sendable {
     /// Returns `false` for locks and for one-off tasks, whose names would each leave a new series.
     private static func isMeasured(_ key: Key, _ record: KeyRecord) -> Bool {
         guard let job = record.job, !ReservedKeyPrefixes.contains(key.text),
-            !job.spec.isClusterAlerts
+            !job.spec.isClusterAlerts, !record.isTemplateKey
         else { return false }
         return !job.isTransient || job.spec.restart.condition != .never
     }

@@ -1,3 +1,4 @@
+import HoldfastAPI
 import HoldfastControllers
 import HoldfastCore
 import HoldfastRecords
@@ -14,10 +15,12 @@ enum JobPortPeerMessage: Equatable {
     /// The error messages for the ports on which the sender cannot listen, and the number of errors
     /// that were omitted.
     case listenErrors([Key: String], omitted: UInt32)
-    /// Asks the voter where a job runs, because a read needs the external store (V12).
+    /// The request with which a host of 1.0.0-rc2 asks the voter where a job runs (V12).
     case locationRequest(Key)
-    /// The run to which the voter routes the job's clients.
     case location(Key, Token, HostName)
+    /// A non-voter's question about a key, which the voter answers with the same ID (C39).
+    case question(UInt64, Key, KeyLocator.Question)
+    case answer(UInt64, KeyLocator.Answer)
 
     /// The maximum number of jobs with a port in a cluster.
     ///
@@ -36,11 +39,7 @@ enum JobPortPeerMessage: Equatable {
             out.write(checksum)
         case .list(let ports):
             out.write(UInt8(2))
-            out.write(list: ports.sorted { $0.key < $1.key }) {
-                $0.write($1.key.text)
-                $0.write($1.value.port)
-                $0.write($1.value.user ?? "")
-            }
+            out.write(list: ports.sorted { $0.key < $1.key }) { $0.write($1.value, of: $1.key) }
         case .listenErrors(let texts, let omitted):
             out.write(UInt8(3))
             out.write(list: texts.sorted { $0.key < $1.key }) {
@@ -56,6 +55,16 @@ enum JobPortPeerMessage: Equatable {
             out.write(key.text)
             out.write(token)
             out.write(host.text)
+        case .question(let id, let key, let question):
+            out.write(UInt8(6))
+            out.write(id)
+            out.write(key.text)
+            out.write(question.mayStart)
+            out.write(question.after) { $0.write($1) }
+        case .answer(let id, let answer):
+            out.write(UInt8(7))
+            out.write(id)
+            out.write(answer)
         }
     }
 
@@ -64,9 +73,7 @@ enum JobPortPeerMessage: Equatable {
         case 1: self = .listRequest(try input.integer())
         case 2:
             let pairs = try input.list(limit: .max) { (r) throws(WireFormatError) in
-                let (key, port) = (try r.key(), try r.jobPort())
-                let user = try r.text(limit: Limits.textBytes)
-                return (key, PublishedPort(port: port, user: user.isEmpty ? nil : user))
+                (try r.key(), try r.publishedPort())
             }
             self = .list(Dictionary(pairs) { $1 })
         case 3:
@@ -76,7 +83,70 @@ enum JobPortPeerMessage: Equatable {
             self = .listenErrors(Dictionary(pairs) { $1 }, omitted: try input.integer())
         case 4: self = .locationRequest(try input.key())
         case 5: self = .location(try input.key(), try input.counter(), try input.hostName())
+        case 6:
+            self = .question(
+                try input.integer(), try input.key(),
+                .init(
+                    mayStart: try input.bool(), after: try input.bool() ? try input.counter() : nil)
+            )
+        case 7: self = .answer(try input.integer(), try input.answer())
         default: throw .unknown
         }
+    }
+}
+
+extension ByteWriter {
+    fileprivate mutating func write(_ answer: KeyLocator.Answer) {
+        self.write(answer.port) {
+            $0.write($1.port); $0.write($1.user ?? "")
+        }
+        switch answer.state {
+        case .ready(let token, let host):
+            self.write(UInt8(1))
+            self.write(token)
+            self.write(host.text)
+        case .pending(let after, let failure):
+            self.write(UInt8(2))
+            self.write(after) { $0.write($1) }
+            self.write(failure)
+        case .refused(let failure):
+            self.write(UInt8(3))
+            self.write(failure)
+        }
+    }
+
+    private mutating func write(_ failure: APIFailure) {
+        self.write(UInt16(failure.status))
+        for text in [failure.summary, failure.why, failure.next] { self.write(text) }
+        self.write(failure.document.exit)
+    }
+}
+
+extension ByteReader {
+    fileprivate mutating func answer() throws(WireFormatError) -> KeyLocator.Answer {
+        let port = try self.bool() ? try self.publishedPort() : nil
+        let state: KeyLocator.State
+        switch try self.byte() {
+        case 1: state = .ready(try self.counter(), try self.hostName())
+        case 2:
+            state = .pending(after: try self.bool() ? try self.counter() : nil, try self.failure())
+        case 3: state = .refused(try self.failure())
+        default: throw .unknown
+        }
+        return KeyLocator.Answer(port: port, state: state)
+    }
+
+    fileprivate mutating func publishedPort() throws(WireFormatError) -> PublishedPort {
+        let (port, user) = (try self.jobPort(), try self.text(limit: Limits.textBytes))
+        return PublishedPort(port: port, user: user.isEmpty ? nil : user)
+    }
+
+    private mutating func failure() throws(WireFormatError) -> APIFailure {
+        let limit = 4 * Limits.textBytes
+        return APIFailure(
+            status: Int(try self.integer(UInt16.self)),
+            document: ErrorDocument(
+                message: try self.text(limit: limit), cause: try self.text(limit: limit),
+                hint: try self.text(limit: limit), exit: try self.integer()))
     }
 }

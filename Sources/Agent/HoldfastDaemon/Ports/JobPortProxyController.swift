@@ -25,6 +25,7 @@ final class JobPortProxyController {
     private static let roundsPerReport = 4
 
     private let context: APIServiceContext
+    private let locator: KeyLocator
     private let portListeners: NIOLoopBoundBox<JobPortListeners?>
     private let address: String
     private let socketDirectory: JobSocketDirectory
@@ -33,14 +34,22 @@ final class JobPortProxyController {
     private let owners: SocketOwnerIDLookup
     /// The keys that were last passed to the port listeners.
     private var offered: Set<Key> = []
+    /// The keys whose listeners may have to change.
+    private var changedOffers: Set<Key> = []
+    /// The sockets whose paths are too long for this host.
+    private var overlongSockets: [Key: String] = [:]
     private var runPorts: RunPortAllocator
     /// On a non-voter, the port list that was last received from a voter.
     private var portsFromVoter: [Key: PublishedPort]?
-    /// The keys whose ports have client connections on this host.
-    private var keysWithClients: Set<Key> = []
-    /// The voter's routes for the keys that have clients, which apply until a read has succeeded.
+    /// The keys that the proxy has a route for, because they have a client or a run on this host.
+    private var routed: Set<Key> = []
+    private var changedRoutes: Set<Key> = []
+    /// On a non-voter, the routes to other hosts that a voter has named.
     private var routesFromVoter: [Key: PortProxy.Route] = [:]
-    private var routes: [Key: PortProxy.Route] = [:]
+    /// The keys whose runs are being located, and the token to ask with after a pending answer.
+    private var searches: [Key: (isActive: Bool, after: Token?)] = [:]
+    /// The facts about this host on which all routes and listeners depend, as of the last update.
+    private var role: (session: SessionID?, isVoter: Bool, isWitness: Bool) = (nil, false, false)
     /// The hosts that were last passed to the proxy.
     private var peers: [PeerInfo] = []
     private var listenErrorRounds: [HostName: Int] = [:]
@@ -56,13 +65,14 @@ final class JobPortProxyController {
     ///
     /// - Parameters:
     ///   - context: The node client and host information.
+    ///   - locator: The source of the runs that clients wait for.
     ///   - configuration: The host configuration.
     ///   - portListeners: The box that `start` fills on the port loop.
     init(
-        _ context: APIServiceContext, _ configuration: HostConfiguration,
+        _ context: APIServiceContext, _ locator: KeyLocator, _ configuration: HostConfiguration,
         _ portListeners: NIOLoopBoundBox<JobPortListeners?>
     ) {
-        self.context = context
+        (self.context, self.locator) = (context, locator)
         self.portListeners = portListeners
         self.address = configuration.ports
         self.defaultUser = configuration.user
@@ -74,7 +84,7 @@ final class JobPortProxyController {
     /// Starts the port proxy and the periodic rounds.
     ///
     /// The node client and the event loops retain this object.
-    func start(with listeners: Listeners) {
+    func start(with listeners: Listeners, access: APIAuthorizationPolicy) {
         guard let security = self.context.hostInfo.security else { return }
         // Other users cannot list the sockets, whose names would reveal jobs.
         if mkdir(self.socketDirectory.path, 0o711) == 0 { chmod(self.socketDirectory.path, 0o711) }
@@ -84,7 +94,7 @@ final class JobPortProxyController {
             [host = self.node.host, path = self.socketDirectory.anyJobSocketPath] in
             let proxy = PortProxy(host: host, security: security, loop: box.eventLoop) {
                 key in
-                this.eventLoop.execute { this.value.serveClients(of: key, hasWaitingClients: true) }
+                this.eventLoop.execute { this.value.locateRun(of: key) }
             } socketBelongsToRun: { socket, processID in
                 APIClientIdentity.of(socket: socket).map {
                     ProcessAncestry.isListener($0.processID, userID: $0.userID, inRun: processID)
@@ -100,8 +110,11 @@ final class JobPortProxyController {
             }
             box.value = JobPortListeners(proxy, sockets: listeners)
             // If this fails, `holdfast connect` reports that the socket is missing.
-            _ = try? box.value?.listenOnSharedSocket(at: SocketAddress(unixDomainSocketPath: path))
+            _ = try? box.value?.listenOnSharedSocket(
+                at: SocketAddress(unixDomainSocketPath: path),
+                SharedSocketAccess(access: access, controller: this))
         }
+        self.invalidateAll()
         self.node.loop.execute { this.value.runRound() }
         self.node.loop.scheduleRepeatedTask(initialDelay: .zero, delay: self.roundInterval) {
             task in
@@ -118,9 +131,32 @@ final class JobPortProxyController {
             // The agent of the run's client is about to connect.
             self.node.refresh { self.updatePeers() }
         }
-        guard now.job?.spec.port != nil || self.routes[key] != nil else { return }
+        if self.offered.contains(key) || self.ports[key] != nil { self.changedOffers.insert(key) }
+        if now.holder?.session.host == self.node.host, now.job?.spec.port != nil {
+            self.routed.insert(key)
+        }
+        if self.routed.contains(key) || self.runPorts.contains(key) {
+            self.changedRoutes.insert(key)
+        } else if !self.changedOffers.contains(key) {
+            return
+        }
         self.scheduleUpdate()
-        if self.idleTimer != nil { self.scheduleRound() }
+    }
+
+    /// Ends the routes to a host whose session has ended.
+    func observe(_ host: HostName, before: SessionRecord?, _ now: SessionRecord) {
+        guard let before, before.isOpen, now.proves(closed: before.epoch) else { return }
+        for (key, route) in self.routesFromVoter where route.host == host {
+            self.routesFromVoter[key] = PortProxy.Route(token: route.token + 1)
+        }
+        self.changedRoutes.formUnion(self.routed)
+        self.scheduleUpdate()
+    }
+
+    private func invalidateAll() {
+        self.changedRoutes.formUnion(self.routed)
+        self.changedOffers.formUnion(self.offered.union(self.ports.keys))
+        self.scheduleUpdate()
     }
 
     /// Returns whether a listener was requested for every job port, so that the remaining inherited
@@ -140,14 +176,14 @@ final class JobPortProxyController {
         return self.informedRounds > 3 * Self.roundsPerReport
     }
 
-    private var isVoter: Bool { self.node.cache.configuration?.voter(self.node.host) != nil }
+    private var isVoter: Bool { self.node.cache.isVoter }
     private var ports: [Key: PublishedPort] {
         (self.isVoter ? nil : self.portsFromVoter) ?? self.node.cache.ports
     }
 
     /// Whether rounds have nothing to do, because this voter knows of no port.
     private var isIdle: Bool {
-        self.isVoter && self.ports.isEmpty && self.routes.isEmpty && self.listenErrorRounds.isEmpty
+        self.isVoter && self.ports.isEmpty && self.routed.isEmpty && self.listenErrorRounds.isEmpty
             && self.round > 3 * Self.roundsPerReport
     }
 
@@ -186,114 +222,127 @@ final class JobPortProxyController {
         where self.round - round > 3 * Self.roundsPerReport {
             self.recordListenErrors([:], omitted: 0, of: host)
         }
-        guard !self.ports.isEmpty || !self.routes.isEmpty else { return }
+        guard !self.ports.isEmpty || !self.routed.isEmpty || !self.offered.isEmpty else { return }
+        if isReportRound { self.refreshOwners() }
+        // C39: without a quorum, a run that is stopped could not start again.
+        let mayCloseRuns = self.node.cache.health.status.quorum.isAvailable
         self.portListeners.eventLoop.submit { [box = self.portListeners] in
-            let proxy = box.value?.proxy
-            return (
-                proxy?.keysWithClients ?? [:], proxy?.idleRuns ?? [], box.value?.listenErrors ?? []
-            )
-        }.hop(to: self.node.loop).assumeIsolated().whenSuccess { busy, idle, errors in
-            for (key, token) in idle {
-                let change = AutomaticJobChange.stopIdle(token)
-                guard self.node.cache.keys[key].map({ change.affects($0.record) }) == true else {
-                    continue
-                }
-                self.node.request(.change(key, .automatic(change))) { _ in }
+            box.value?.retry()
+            return (box.value?.proxy.survey(mayCloseRuns: mayCloseRuns), box.value?.listenErrors)
+        }.hop(to: self.node.loop).assumeIsolated().whenSuccess { survey, errors in
+            for (key, token) in survey?.idle ?? [] { self.node.send(.runClosedAsIdle(key, token)) }
+            for key in survey?.dropped ?? [] {
+                if self.searches[key]?.isActive == false { self.searches[key] = nil }
+                self.routesFromVoter[key] = nil
+                if !self.runsHere(key) { self.routed.remove(key) }
             }
-            self.keysWithClients.formIntersection(busy.keys)
-            self.routesFromVoter = self.routesFromVoter.filter { busy[$0.key] != nil }
-            for (key, hasWaiting) in busy {
-                self.serveClients(of: key, hasWaitingClients: hasWaiting)
-            }
-            if isReportRound { self.reportListenErrors(errors) }
+            for key in survey?.awaited ?? [] { self.locateRun(of: key) }
+            if isReportRound { self.reportListenErrors(errors ?? []) }
             self.scheduleUpdate()
         }
     }
 
-    /// Locates a job that has clients, and starts it if it is an on-demand job with waiting
-    /// clients.
+    private func runsHere(_ key: Key) -> Bool {
+        let record = self.node.cache.keys[key]?.record
+        return record?.holder?.session.host == self.node.host && record?.job?.spec.port != nil
+    }
+
+    /// Finds the run for the clients that wait for a job, and starts it if it is on demand.
     ///
-    /// It refuses those of a job that only an operator can start.
-    private func serveClients(of key: Key, hasWaitingClients: Bool) {
-        func start() {
-            guard hasWaitingClients, let record = self.node.cache.keys[key]?.record,
-                AutomaticJobChange.startForConnection.affects(record)
-            else { return }
-            self.node.request(.change(key, .automatic(.startForConnection))) { _ in }
-        }
-        func isDown() -> Bool {
-            guard hasWaitingClients, let record = self.node.cache.keys[key]?.record else {
-                return false
-            }
-            return record.holder == nil && !record.shouldRun && !record.isScheduled
-                && !AutomaticJobChange.startForConnection.affects(record)
-        }
-        // Only a fresh record may turn clients away.
-        guard !self.isVoter || isDown() else { return start() }
-        if !self.isVoter, self.node.cache.health.status.store != nil,
-            !self.keysWithClients.contains(key), let voter = self.voters.first
+    /// It refuses the clients of a job that only an operator can start.
+    private func locateRun(of key: Key) {
+        self.routed.insert(key)
+        self.changedRoutes.insert(key)
+        self.scheduleUpdate()
+        let search = self.searches[key]
+        guard search?.isActive != true else { return }
+        // The route follows the cache, unless that has missed a change.
+        if self.isVoter, let record = self.node.cache.keys[key]?.record,
+            self.node.cache.readyHost(of: record) != nil, record.job?.spec.port != nil
         {
-            self.node.send(.port(.locationRequest(key)), to: voter)
+            return self.searches[key] = nil
         }
-        self.node.request(.read(key)) { response in
-            guard response.isChosen else { return }
-            if isDown() {
-                self.portListeners.eventLoop.execute { [box = self.portListeners] in
-                    box.value?.proxy.refuseWaitingClients(of: key)
-                }
+        self.searches[key] = (true, nil)
+        self.locator.ask(.init(mayStart: true, after: search?.after), about: key) { answer in
+            self.searches[key] = nil
+            self.learnRoute(from: answer, of: key)
+            switch answer.state {
+            case .ready: break
+            case .pending(let after, let failure):
+                if self.routed.contains(key) { self.searches[key] = (false, after) }
+                let reply = failure.connectionRefusal
+                self.afterUpdate { $0.explainWait(for: key, reply: reply) }
+            case .refused(let failure):
+                let reply = failure.connectionRefusal
+                self.afterUpdate { $0.refuseWaitingClients(of: key, reply: reply) }
             }
-            self.keysWithClients.insert(key)
-            self.routesFromVoter[key] = nil
-            start()
-            self.scheduleUpdate()
         }
     }
 
-    /// Waits briefly until this host listens on a job's port or socket, and passes on its address or the problem.
+    private func afterUpdate(_ body: @escaping @Sendable (PortProxy) -> Void) {
+        self.node.refresh {
+            self.portListeners.eventLoop.execute { [box = self.portListeners] in
+                if let proxy = box.value?.proxy { body(proxy) }
+            }
+        }
+    }
+
+    private func learnRoute(from answer: KeyLocator.Answer, of key: Key) {
+        guard self.routed.contains(key) else { return }
+        if case .ready(let token, let host) = answer.state, !self.isVoter {
+            self.routesFromVoter[key] = PortProxy.Route(token: token)
+            self.routesFromVoter[key]?.host = host == self.node.host ? nil : host
+        } else {
+            self.routesFromVoter[key]?.host = nil
+        }
+        self.changedRoutes.insert(key)
+        self.scheduleUpdate()
+    }
+
+    /// Finds how a client of the shared socket connects to a key that has no listener on this host.
     ///
-    /// Both are `nil` on a host that serves no ports.
-    func awaitEndpoint(
-        of key: Key, attempts: Int = 100,
-        _ completion: @escaping (_ endpoint: String?, _ problem: String?) -> Void
+    /// The result is `nil` if this host is about to open one.
+    func lookUp(
+        _ key: Key, _ completion: @escaping ReplyHandler<JobPortListeners.PortConfiguration?>
     ) {
-        guard self.context.hostInfo.security != nil, !self.node.cache.isWitness(self.node.host)
-        else { return completion(nil, nil) }
-        guard let published = self.node.cache.ports[key] else {
-            return completion(nil, "it has just been changed")
-        }
-        let problem = "\(self.node.host) cannot listen on \(published.port.name)"
-        guard let address = try? self.listenAddress(of: published.port) else {
-            return completion(nil, "\(problem): the path is too long")
-        }
-        // A non-voter would otherwise learn of the port with the next list.
-        self.portsFromVoter?[key] = published
-        self.portListeners.eventLoop.submit { [box = self.portListeners] in
-            (
-                box.value?.isListening(for: key, at: address) != false,
-                box.value?.listenErrors.first { $0.key == key }?.why
-            )
-        }.hop(to: self.node.loop).assumeIsolated().whenSuccess { isListening, why in
-            if isListening {
-                let ip =
-                    address.ipAddress.map { ["0.0.0.0": "127.0.0.1", "::": "::1"][$0] ?? $0 } ?? ""
+        self.locator.ask(.init(mayStart: false), about: key) { answer in
+            guard let published = answer.port else {
+                switch answer.state {
+                case .pending(_, let failure), .refused(let failure): completion(.failure(failure))
+                case .ready: completion(.failure(.unknownKey(key)))
+                }
+                return
+            }
+            guard !published.port.hasListener || self.role.isWitness else {
+                self.portsFromVoter?[key] = published
+                self.changedOffers.insert(key)
+                self.scheduleUpdate()
+                return completion(.success(nil))
+            }
+            guard !published.isSocket else {
                 return completion(
-                    address.pathname ?? (ip.contains(":") ? "[\(ip)]" : ip)
-                        + ":\(address.port ?? 0)",
-                    nil)
+                    .failure(
+                        APIFailure(
+                            status: 409, summary: KeyLocator.summary(key),
+                            why: "a witness does not offer the sockets of jobs",
+                            next: "connect on another host", exit: .badData)))
             }
-            guard attempts > 0 else {
-                return completion(nil, problem + (why.map { ": \($0)" } ?? " yet"))
+            if case .ready = answer.state, !self.isVoter {
+                self.routed.insert(key)
+                self.learnRoute(from: answer, of: key)
             }
-            self.scheduleUpdate()
-            self.node.loop.assumeIsolated().scheduleTask(in: .milliseconds(20)) {
-                self.awaitEndpoint(of: key, attempts: attempts - 1, completion)
-            }
+            completion(
+                .success(
+                    .init(
+                        address: nil, connectTimeout: published.port.connectTimeout,
+                        hasProxyHeader: published.port.hasProxyHeader)))
         }
     }
 
     // MARK: Routes
 
     private func scheduleUpdate() {
+        if self.idleTimer != nil, !self.isIdle { self.scheduleRound() }
         guard !exchange(&self.isUpdateScheduled, with: true) else { return }
         self.node.refresh {
             self.isUpdateScheduled = false
@@ -302,22 +351,17 @@ final class JobPortProxyController {
     }
 
     private func update() {
-        let (ports, builder, cache) = (self.ports, self.context.documentBuilder, self.node.cache)
-        var changes: [(Key, PortProxy.Route?)] = []
-        for key in Set(ports.keys).union(self.routes.keys) {
-            var route = ports[key] == nil ? nil : self.route(of: key, builder)
-            if let known = route, known.host == nil, let other = self.routesFromVoter[key],
-                other.token >= known.token
-            {
-                route = other
-            }
-            guard route != self.routes[key] else { continue }
-            if route == nil { self.runPorts.release(key) }
-            self.routes[key] = route
-            changes.append((key, route))
+        let cache = self.node.cache
+        let role = (cache.health.openSession, cache.isVoter, cache.isWitness(self.node.host))
+        if role != exchange(&self.role, with: role) { self.invalidateAll() }
+        let keys = exchange(&self.changedRoutes, with: [])
+        let routes = keys.filter(self.routed.contains).map { ($0, self.route(of: $0)) }
+        let ended = keys.filter {
+            self.runPorts.contains($0)
+                && cache.keys[$0]?.record.holder?.session.host != self.node.host
         }
-        // A witness is often in another network, where nobody expects the ports of the jobs.
-        let offers = self.offers(for: cache.isWitness(self.node.host) ? [:] : ports)
+        .map { ($0, cache.keys[$0]?.record.token ?? .max) }
+        let offers = self.takeChangedOffers()
         self.updatePeers()
         var leaseEnd = NIODeadline.distantPast
         if case .serving(_, let left?) = cache.health.status.session, !cache.health.status.isFenced
@@ -326,10 +370,15 @@ final class JobPortProxyController {
                 .uptimeNanoseconds(UInt64(clamping: cache.health.at.clocks.monotonicNanoseconds))
                 + TimeAmount(left)
         }
-        self.portListeners.eventLoop.execute { [box = self.portListeners, changes, leaseEnd] in
-            for (key, route) in changes { box.value?.proxy.set(route, of: key) }
+        let applied = self.portListeners.eventLoop.submit { [box = self.portListeners, leaseEnd] in
             box.value?.proxy.leaseDeadline = leaseEnd
-            box.value?.set(offers)
+            for (key, route) in routes { box.value?.proxy.set(route, of: key) }
+            box.value?.update(offers)
+        }
+        guard !ended.isEmpty else { return }
+        // Another key may get the port only once no route leads to it.
+        applied.hop(to: self.node.loop).assumeIsolated().whenSuccess {
+            for (key, token) in ended { self.runPorts.release(key, through: token) }
         }
     }
 
@@ -360,16 +409,21 @@ final class JobPortProxyController {
         }
     }
 
-    private func offers(for ports: [Key: PublishedPort]) -> [Key: JobPortListeners
-        .PortConfiguration]
-    {
-        self.owners.refresh(Set(ports.values.compactMap(self.owner))) { self.scheduleUpdate() }
-        var offers: [Key: JobPortListeners.PortConfiguration] = [:]
-        for (key, published) in ports {
+    /// Returns the listeners of the keys that have changed, where `nil` stands for none.
+    private func takeChangedOffers() -> [Key: JobPortListeners.PortConfiguration?] {
+        var offers: [Key: JobPortListeners.PortConfiguration?] = [:]
+        for key in exchange(&self.changedOffers, with: []) {
+            self.overlongSockets[key] = nil
+            // A witness is often in another network, where nobody expects the ports of the jobs.
+            guard let published = self.ports[key], !self.role.isWitness else {
+                if self.offered.remove(key) != nil { offers[key] = .some(nil) }
+                continue
+            }
             var offer = JobPortListeners.PortConfiguration(
                 address: try? self.listenAddress(of: published.port),
                 connectTimeout: published.port.connectTimeout,
                 hasProxyHeader: published.port.hasProxyHeader)
+            if offer.address == nil { self.overlongSockets[key] = published.port.name }
             offer.extraPorts = published.port.extraPorts.compactMap { port in
                 (try? SocketAddress(ipAddress: self.address, port: Int(port.listen))).map {
                     .init(address: $0, hasProxyHeader: port.hasProxyHeader)
@@ -379,14 +433,22 @@ final class JobPortProxyController {
                 // While the lookup is pending, a new socket is not opened, and an open socket has
                 // no owner.
                 let ids = self.owners.resolved[owner]
+                if ids == nil { self.changedOffers.insert(key) }
                 guard ids != nil || self.offered.contains(key) else { continue }
                 offer.policy = JobSocketPermissions(
                     userID: ids?.user, groupID: ids?.group, mode: published.port.mode)
             }
             offers[key] = offer
+            self.offered.insert(key)
         }
-        self.offered = Set(offers.keys)
+        if !self.changedOffers.isEmpty { self.refreshOwners() }
         return offers
+    }
+
+    private func refreshOwners() {
+        self.owners.refresh(Set(self.ports.values.lazy.compactMap(self.owner))) { hasChanged in
+            if hasChanged { self.invalidateAll() } else { self.scheduleUpdate() }
+        }
     }
 
     /// Returns the user and group of a Unix socket, or `nil` for a TCP port.
@@ -404,30 +466,32 @@ final class JobPortProxyController {
         }
     }
 
-    private func route(of key: Key, _ builder: KeyDocumentBuilder) -> PortProxy.Route {
-        guard let record = self.node.cache.keys[key]?.record else { return .init(token: 0) }
+    private func route(of key: Key) -> PortProxy.Route {
+        let (cache, record) = (self.node.cache, self.node.cache.keys[key]?.record ?? KeyRecord())
         // A run that exited normally may still have data in flight. A lost run has none.
         let isLost =
-            record.holder.map { self.node.cache.isClosed($0.session) }
+            record.holder.map { cache.isClosed($0.session) }
             ?? (record.lastOutcome?.termination == .lost)
         var route = PortProxy.Route(token: record.token + (isLost ? 1 : 0))
-        guard let holder = record.holder, case .running(let processID) = holder.phase,
-            let spec = record.job?.spec,
-            builder.phase(key, record) == .running
-        else { return route }
-        guard holder.session.host == self.node.host else {
-            // A non-voter's cached record may be stale unless the host is polling the key.
-            if self.isVoter || self.keysWithClients.contains(key) {
-                route.host = holder.session.host
-            }
-            return route
+        let host = record.job?.spec.port == nil ? nil : cache.readyHost(of: record)
+        guard host == self.node.host, let holder = record.holder, let spec = record.job?.spec,
+            case .running(let processID) = holder.phase
+        else {
+            // A non-voter is not told when the record of another host's run changes.
+            if self.isVoter { route.host = host }
+            guard !self.isVoter, let named = self.routesFromVoter[key], named.token >= route.token
+            else { return route }
+            return named
         }
+        guard holder.session == cache.health.openSession, !cache.health.stoppingRuns.contains(key)
+        else { return route }
         (route.host, route.processID) = (self.node.host, processID)
         route.idleTimeout = spec.port?.idleTimeout
-        for port in spec.port?.tcpPorts ?? [] {
-            let target = self.runPorts.find(port, of: key, record.token)
-                .flatMap { try? SocketAddress(ipAddress: "127.0.0.1", port: Int($0)) }
-            route.targets[port.name.isEmpty ? PortProxy.mainPort : port.listen] = target
+        let ports = spec.port?.tcpPorts ?? []
+        for (port, number) in zip(ports, self.runPorts.find(ports, of: key, record.token)) {
+            route.targets[port.name.isEmpty ? PortProxy.mainPort : port.listen] = number.flatMap {
+                try? SocketAddress(ipAddress: "127.0.0.1", port: Int($0))
+            }
         }
         if case .socket(let path)? = spec.port?.endpoint {
             let start = path.text.hasPrefix("/") ? "" : (spec.directory ?? "") + "/"
@@ -478,29 +542,25 @@ final class JobPortProxyController {
             self.node.send(.relay(list, to: host))
         case .list(let ports):
             self.portsFromVoter = ports
-            self.scheduleUpdate()
+            self.invalidateAll()
         case .locationRequest(let key):
-            guard let route = self.routes[key], let holder = route.host else { return }
-            self.node.send(.port(.location(key, route.token, holder)), to: host)
-        case .location(let key, let token, let holder):
-            guard self.voters.contains(host), holder != self.node.host, self.ports[key] != nil,
-                !self.keysWithClients.contains(key)
+            guard let record = self.node.cache.keys[key]?.record,
+                let holder = self.node.cache.readyHost(of: record)
             else { return }
-            var route = PortProxy.Route(token: token)
-            route.host = holder
-            self.routesFromVoter[key] = route
-            self.scheduleUpdate()
+            self.node.send(.port(.location(key, record.token, holder)), to: host)
+        case .location: break
+        case .question(let id, let key, let question):
+            self.locator.receive(question, id, about: key, from: host)
+        case .answer(let id, let answer): self.locator.receive(answer, id, from: host)
         case .listenErrors(let texts, let omitted):
             self.recordListenErrors(texts, omitted: omitted, of: host)
         }
     }
 
     private func reportListenErrors(_ errors: [JobPortListeners.ListenError]) {
-        var errors = errors
-        for (key, published) in self.ports
-        where (try? self.listenAddress(of: published.port)) == nil {
-            errors.append(.init(key: key, name: published.port.name, why: "the path is too long"))
-        }
+        let errors =
+            errors
+            + self.overlongSockets.map { .init(key: $0, name: $1, why: "the path is too long") }
         let all = Dictionary(grouping: errors, by: \.key).map { key, errors -> (Key, String) in
             // A job has at most 19 listeners, so the text fits in a peer message.
             let errors = errors.sorted { $0.name < $1.name }

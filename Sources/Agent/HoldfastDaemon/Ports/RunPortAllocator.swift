@@ -12,55 +12,118 @@ struct RunPortAllocator {
     /// The ports to choose from, which lie below the kernel's ephemeral range.
     private static let range: ClosedRange<UInt16> = 20_000...32_767
 
-    /// The ports of each run, each as the port for clients << 16 | the port of the run.
+    /// The ports of each run with a listener, each as the port for clients << 16 | the port of the run.
     private var assignments: PerRunNumberStore
+    /// The port of each run that clients reach only by its key.
+    private var keyAssignments: PerRunNumberStore
+    /// The sockets that reserve the ports of each key's run, even while nothing listens on them.
+    private var reservations: [Key: (token: Token, isByKey: Bool, sockets: [CInt])] = [:]
 
     init(directory: String) {
         self.assignments = PerRunNumberStore(directory: directory + "/.runs")
+        self.keyAssignments = PerRunNumberStore(
+            directory: directory + "/.keys", hasUntrustedKeys: true)
+    }
+
+    private subscript(storeFor ports: [JobPort.TCP]) -> PerRunNumberStore {
+        get { ports.first?.listen == 0 ? self.keyAssignments : self.assignments }
+        _modify {
+            if ports.first?.listen == 0 {
+                yield &self.keyAssignments
+            } else {
+                yield &self.assignments
+            }
+        }
     }
 
     /// Returns the number on which a new run must listen for each of `ports`, in the same order.
     mutating func allocate(_ ports: [JobPort.TCP], for key: Key, _ token: Token)
         throws(LaunchPreparationError) -> [UInt16]
     {
-        var taken = Set(
-            self.assignments.known.values.joined().map { UInt16(truncatingIfNeeded: $0) })
-        taken.formUnion(ports.map(\.listen) + ports.compactMap(\.target))
+        self.release(key, through: token)
+        self.reservations[key] = (token, ports.first?.listen == 0, [])
+        let taken = ports.map(\.listen) + ports.compactMap(\.target)
         var (numbers, assigned): ([UInt16], [UInt64]) = ([], [])
         for port in ports {
             if let target = port.target {
                 numbers.append(target)
                 continue
             }
-            let candidates = (0..<100).map { _ in UInt16.random(in: Self.range) }
-            guard let number = candidates.first(where: { !taken.contains($0) && Self.isFree($0) })
+            let candidates = (0..<1000).lazy.map { _ in UInt16.random(in: Self.range) }
+            guard
+                let number = candidates.first(where: {
+                    !taken.contains($0) && Self.isFree($0) && self.reserve($0, for: key)
+                })
             else {
                 throw LaunchPreparationError(
                     reason: "no free port in the range \(Self.range.lowerBound)-"
                         + "\(Self.range.upperBound)")
             }
-            taken.insert(number)
             numbers.append(number)
             assigned.append(UInt64(port.listen) << 16 | UInt64(number))
         }
         guard !assigned.isEmpty else { return numbers }
         do {
-            try self.assignments.set(assigned, for: key, token)
+            try self[storeFor: ports].set(assigned, for: key, token)
         } catch {
             throw LaunchPreparationError(
-                reason: "cannot record the job's port in \(self.assignments.directory): \(error)")
+                reason:
+                    "cannot record the job's port in \(self[storeFor: ports].directory): \(error)")
         }
         return numbers
     }
 
-    /// Returns the number on which a run listens for a port, or `nil` if none was assigned.
-    mutating func find(_ port: JobPort.TCP, of key: Key, _ token: Token) -> UInt16? {
-        if let target = port.target { return target }
-        let entry = self.assignments.find(key, token)?.first { $0 >> 16 == UInt64(port.listen) }
-        return entry.map { UInt16(truncatingIfNeeded: $0) }
+    /// Returns the number on which a run listens for each of `ports`, or `nil` if none was assigned.
+    mutating func find(_ ports: [JobPort.TCP], of key: Key, _ token: Token) -> [UInt16?] {
+        let entries = self[storeFor: ports].find(key, token) ?? []
+        if self.reservations[key] == nil {
+            // An earlier agent has launched the run.
+            self.reservations[key] = (token, ports.first?.listen == 0, [])
+            for entry in entries { _ = self.reserve(UInt16(truncatingIfNeeded: entry), for: key) }
+        }
+        return ports.map { port in
+            port.target
+                ?? entries.first { $0 >> 16 == UInt64(port.listen) }.map {
+                    UInt16(truncatingIfNeeded: $0)
+                }
+        }
     }
 
-    mutating func release(_ key: Key) { self.assignments.remove(key) }
+    /// Returns whether a run of the key has ports.
+    func contains(_ key: Key) -> Bool { self.reservations[key] != nil }
+
+    /// Frees the ports of a key's run, unless its token is above `token`.
+    mutating func release(_ key: Key, through token: Token) {
+        guard let reservation = self.reservations[key], reservation.token <= token else { return }
+        for socket in reservation.sockets { close(socket) }
+        self.reservations[key] = nil
+        self.reservations.shrink()
+        if reservation.isByKey {
+            self.keyAssignments.remove(key)
+        } else {
+            self.assignments.remove(key)
+        }
+    }
+
+    /// Binds an abstract socket that is named after a port, and so excludes all agents in this network namespace.
+    private mutating func reserve(_ port: UInt16, for key: Key) -> Bool {
+        let file = socket(AF_UNIX, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        guard file >= 0 else { return false }
+        let address =
+            withUnsafeBytes(of: sa_family_t(AF_UNIX), Array.init) + "\0holdfast/port/\(port)".utf8
+        guard address.withUnsafeBytes({ Self.bind(file, to: $0) }) else {
+            close(file)
+            return false
+        }
+        self.reservations[key]?.sockets.append(file)
+        return true
+    }
+
+    private static func bind(_ file: CInt, to address: UnsafeRawBufferPointer) -> Bool {
+        Glibc.bind(
+            file, address.baseAddress?.assumingMemoryBound(to: sockaddr.self),
+            socklen_t(address.count)) == 0
+    }
 
     private static func isFree(_ port: UInt16) -> Bool {
         let file = socket(AF_INET, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
@@ -68,9 +131,6 @@ struct RunPortAllocator {
         defer { close(file) }
         var address = sockaddr_in()
         (address.sin_family, address.sin_port) = (sa_family_t(AF_INET), port.bigEndian)
-        return withUnsafeBytes(of: address) {
-            bind(file, $0.baseAddress?.assumingMemoryBound(to: sockaddr.self), socklen_t($0.count))
-                == 0
-        }
+        return withUnsafeBytes(of: address) { Self.bind(file, to: $0) }
     }
 }

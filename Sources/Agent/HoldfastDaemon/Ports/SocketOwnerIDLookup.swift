@@ -15,7 +15,7 @@ final class SocketOwnerIDLookup {
     /// The numeric owner of a socket.
     ///
     /// An ID is `nil` if its name does not exist on this host.
-    struct IDs: Sendable {
+    struct IDs: Equatable, Sendable {
         var user: UInt32?
         var group: UInt32?
     }
@@ -33,8 +33,8 @@ final class SocketOwnerIDLookup {
     init(loop: any EventLoop) { self.loop = loop }
 
     /// Resolves `names` if any is new or the cached results have expired, and then calls
-    /// `didChange`.
-    func refresh(_ names: Set<Names>, didChange: @escaping () -> Void) {
+    /// `completion`.
+    func refresh(_ names: Set<Names>, completion: @escaping (_ hasChanged: Bool) -> Void) {
         guard !self.isResolving, !names.isEmpty,
             self.expiry < .now() || names.contains(where: { self.resolved[$0] == nil })
         else { return }
@@ -42,8 +42,9 @@ final class SocketOwnerIDLookup {
         NIOThreadPool.singleton.runIfActive(eventLoop: self.loop) {
             Dictionary(uniqueKeysWithValues: names.map { ($0, Self.resolve($0)) })
         }.assumeIsolated().whenSuccess {
+            let hasChanged = $0.contains { self.resolved[$0] ?? $1 != $1 }
             (self.resolved, self.expiry, self.isResolving) = ($0, .now() + Self.cacheTTL, false)
-            didChange()
+            completion(hasChanged)
         }
     }
 

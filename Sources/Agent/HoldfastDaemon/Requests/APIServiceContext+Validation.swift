@@ -23,7 +23,10 @@ extension APIServiceContext {
             }
         }
         if let failure = self.outdatedHostFailure(for: jobs) { return failure }
-        guard jobs.contains(where: { $1.port != nil || !$1.placement.addresses.isEmpty }) else {
+        guard
+            jobs.contains(where: { $1.port?.hasListener == true || !$1.placement.addresses.isEmpty }
+            )
+        else {
             return self.sequenceKindConflict(in: jobs)
         }
         // What an open deployment has staged is as good as taken.
@@ -37,14 +40,9 @@ extension APIServiceContext {
 
     /// Returns an error if a job has a setting that the release of another host does not know.
     private func outdatedHostFailure(for jobs: [(Key, JobSpec)]) -> APIFailure? {
-        let cache = self.node.cache
         for (key, job) in jobs {
             guard let (setting, release) = job.newestSetting,
-                let host = cache.hosts.first(where: {
-                    cache.sessions[$0].map { !Version.isAtLeast($0.record.release, release) }
-                        == true
-                        && $0 != cache.host
-                })
+                let host = self.node.cache.host(earlierThan: release)
             else { continue }
             return APIFailure(
                 status: 409, summary: "cannot apply job '\(key)'",
@@ -132,35 +130,37 @@ extension APIServiceContext {
 
     private func portConflict(of jobs: [(Key, JobSpec)], _ staged: [(Key, JobSpec)]) -> APIFailure?
     {
-        guard jobs.contains(where: { $0.1.port != nil }) else { return nil }
-        let keys = Set(jobs.map(\.0))
+        guard jobs.contains(where: { $0.1.port?.hasListener == true }) else { return nil }
+        let (cache, keys) = (self.node.cache, Set(jobs.map(\.0)))
         var owners: [ByteEqualString: Key] = [:]
-        for (key, published) in self.node.cache.ports where !keys.contains(key) {
-            for name in published.port.reservedNames { owners[ByteEqualString(name)] = key }
-        }
         for (key, job) in staged {
             for name in job.port?.reservedNames ?? [] { owners[ByteEqualString(name)] = key }
+        }
+        var count = cache.portOwners.count + owners.keys.count { cache.portOwners[$0] == nil }
+        var bytes = cache.portListBytes
+        for (key, job) in jobs {
+            count -= cache.ports[key]?.port.reservedNames.count ?? 0
+            bytes -= cache.ports[key]?.listBytes(for: key) ?? 0
+            bytes += PublishedPort(of: job)?.listBytes(for: key) ?? 0
         }
         for (key, name) in jobs.flatMap({ key, job in
             (job.port?.reservedNames ?? []).map { (key, $0) }
         }) {
-            let other = owners.updateValue(key, forKey: ByteEqualString(name))
-            guard other != nil || owners.count > JobPortPeerMessage.maxPorts else { continue }
+            let other =
+                owners.updateValue(key, forKey: ByteEqualString(name))
+                ?? cache.portOwners[ByteEqualString(name)]?.first { !keys.contains($0) }
+            count += 1
+            guard other != nil || count > JobPortPeerMessage.maxPorts else { continue }
             return APIFailure(
                 status: 409, summary: "cannot apply job '\(key)'",
                 why: other.map { "job '\($0)' already uses \(name)" }
                     ?? "the cluster has reached its limit of \(JobPortPeerMessage.maxPorts) ports",
                 next: (other == nil
-                    ? "delete a job that has a port or socket"
+                    ? "delete a job that has a port or socket, or omit 'listen' and connect by key"
                     : "choose another port or socket, or delete a job") + "; nothing was changed",
                 exit: .badData)
         }
-        var ports = self.node.cache.ports
-        for (key, job) in jobs { ports[key] = PublishedPort(of: job) }
-        guard OpaquePeerMessage.port(.list(ports)).bytes.count > JobPortPeerMessage.maxListBytes
-        else {
-            return nil
-        }
+        guard bytes > JobPortPeerMessage.maxListBytes else { return nil }
         return APIFailure(
             status: 409, summary: "cannot add more sockets",
             why: "the job names, paths, users and groups of all ports and sockets would exceed "

@@ -104,6 +104,13 @@ struct APIServiceContext {
                 why: "deployment \(record.fence) will create it",
                 next: "run 'holdfast status' to see what it waits for", exit: .unknownKey)
         }
+        if let template = key.template, self.node.cache.template(of: key) != nil {
+            var failure = APIFailure.unknownKey(key)
+            failure.restrictedDocument = failure.document
+            failure.document.cause = "it has no process, and exists only while it has one"
+            failure.document.hint = "'\(template)' starts it for the next caller that connects"
+            return failure
+        }
         let all = self.node.sortedKeys()
         let index = all.dropSortedPrefix { $0 < key }.startIndex
         let neighbors = (all[..<index].suffix(50) + all[index...].prefix(50)).filter {

@@ -129,6 +129,7 @@ final class RunControlService {
                 status: 409, summary: summary, why: "'\(key)' is a queue, not a job",
                 next: "see 'holdfast queue --help'", exit: .badData)
         }
+        if record.isTemplate { return .isTemplate(summary, key) }
         if record.job?.spec.isClusterAlerts == true {
             return APIFailure(
                 status: 409, summary: summary, why: "it has no process of its own",

@@ -33,7 +33,7 @@ final class ClusterService {
         var running: [HostName: Int] = [:]
         for (key, cached) in cache.keys {
             guard let holder = cached.record.holder, !cache.isClosed(holder.session),
-                cached.record.isListed(key)
+                cached.record.isListed(key) || cached.record.isTemplateKey
             else { continue }
             running[holder.session.host, default: 0] += 1
         }

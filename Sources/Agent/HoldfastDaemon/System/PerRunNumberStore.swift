@@ -1,6 +1,7 @@
 import Glibc
 import HoldfastCore
 import HoldfastSystem
+import HoldfastTrust
 import SystemPackage
 
 /// Stores a few numbers for the current run of each job, so that the next agent can read them.
@@ -10,7 +11,12 @@ struct PerRunNumberStore {
     let directory: String
     private var values: [Key: (token: Token, value: [UInt64])] = [:]
 
-    init(directory: String) { self.directory = directory }
+    /// Whether users without a role choose the keys, and could make their file names collide.
+    private let hasUntrustedKeys: Bool
+
+    init(directory: String, hasUntrustedKeys: Bool = false) {
+        (self.directory, self.hasUntrustedKeys) = (directory, hasUntrustedKeys)
+    }
 
     /// The values that this agent has stored or read, by job.
     var known: [Key: [UInt64]] { self.values.mapValues(\.value) }
@@ -19,7 +25,13 @@ struct PerRunNumberStore {
     ///
     /// It is a dangling symbolic link to "TOKEN NUMBER…", which can be created atomically.
     private func path(_ key: Key) -> String {
-        "\(self.directory)/.\(String(StableHash.of(key.text), radix: 16))"
+        let name =
+            self.hasUntrustedKeys
+            ? Digest.sha256(of: Array(key.text.utf8)).map {
+                String(Int($0) + 256, radix: 16).dropFirst()
+            }
+            .joined() : String(StableHash.of(key.text), radix: 16)
+        return "\(self.directory)/.\(name)"
     }
 
     /// Stores a run's numbers, of which there can be 1 to 40.
@@ -49,6 +61,7 @@ struct PerRunNumberStore {
 
     mutating func remove(_ key: Key) {
         self.values[key] = nil
+        self.values.shrink()
         unlink(self.path(key))
     }
 }

@@ -42,10 +42,9 @@ extension APIAuthorizationPolicy {
             throw refusal("the name begins with '-'")
         }
         guard !self.isGranted(.lock, key.text, to: peer) else { return true }
-        // A lock would also keep a queue with the same name from being defined.
-        let isProtected = self.grants.values.joined().contains {
-            Self.matches($0.names[.lock] ?? [], key.text)
-                || Self.matches($0.names[.queue] ?? [], key.text)
+        // A lock would also keep a queue or a job with the same name from being defined.
+        let isProtected = self.grants.values.joined().contains { grant in
+            [.lock, .queue, .job].contains { Self.matches(grant.names[$0] ?? [], key.text) }
         }
         return !isProtected && self.lockNames.map { Self.matches($0, key.text) } != false
     }
@@ -70,7 +69,7 @@ extension Arguments {
         return switch access {
         case .readBucket, .writeBucket: (access, self[.bucket].text)
         case .queue: (access, self[.queue].text)
-        case .lock: (access, self[.key].text)
+        case .lock, .job: (access, self[.key].text)
         case .sequence: (access, self[.sequence].text)
         }
     }
@@ -91,6 +90,7 @@ extension APIRequest {
             case .lock where self.arguments.endpoint.permission == .read:
                 ("look up", "locks: [\(item)]")
             case .lock: ("take lock", "locks: [\(item)]")
+            case .job: ("connect to", "jobs: [\(item)]")
             case .sequence: ("use sequence", "sequences: [\(item)]")
             }
         self.server.userNames.resolve(self.peer.userID) { userName in

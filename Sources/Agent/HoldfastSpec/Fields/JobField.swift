@@ -11,6 +11,7 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
     case shell
     case container
     case queue
+    case maxInstances = "max_instances"
     case clusterAlerts = "cluster_alerts"
     case env
     case envFile = "env_file"
@@ -60,6 +61,7 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
         case .shell: .shell
         case .container: .container
         case .queue: .queue
+        case .maxInstances: .maxInstances
         case .clusterAlerts: .clusterAlerts
         case .env: .environment
         case .envFile: .environmentFiles

@@ -109,7 +109,7 @@ extension Placement {
             problem =
                 "'spread' has no effect, because \(quoted(key.text)) is not a template or an instance"
         } else if !isService {
-            problem = "'spread' has no effect on a scheduled job or a queue"
+            problem = "'spread' has no effect on a scheduled job, a queue or a stored template"
         } else if key.template == key, required.contains("host") {
             problem = "'spread' has no effect, because 'require' sets 'host'"
         } else {

@@ -5,14 +5,16 @@ internal import HoldfastRecords
 extension JobFieldCodec {
     /// The codec for `port`.
     ///
-    /// The value is `8080` or `{listen: 8080, target: 18080, timeout: 30s, proxy: true}`.
+    /// The value is `8080` or `{listen: 8080, target: 18080, timeout: 30s, proxy: true}`. Without
+    /// `listen`, clients connect by the job's key.
     static var port: Self {
         Self.endpoint(.port, subfields: ["listen", "target"]) { primary, table, diagnostics in
             Self.parseNumbers(primary, table, of: "port", &diagnostics).map {
                 .port($0.listen, to: $0.target)
             }
         } write: { endpoint in
-            guard case .port(let port, let target) = endpoint else { return [] }
+            guard case .port(let port, let target) = endpoint else { return nil }
+            guard endpoint != .byKey else { return [] }
             return [("listen", .plain("\(port)"))]
                 + (target.map { [("target", .plain("\($0)"))] } ?? [])
         }
@@ -122,7 +124,7 @@ extension JobFieldCodec {
             }
             return .socket(ByteEqualString(path))
         } write: { endpoint in
-            guard case .socket(let path) = endpoint else { return [] }
+            guard case .socket(let path) = endpoint else { return nil }
             return [("path", .string(path.text))]
         }
     }
@@ -154,7 +156,7 @@ extension JobFieldCodec {
         read:
             @escaping (_ primary: YAMLNode, YAMLFieldTable, inout DiagnosticCollector) -> JobPort
             .Endpoint?,
-        write: @escaping (JobPort.Endpoint) -> [(String, YAMLNode)]
+        write: @escaping (JobPort.Endpoint) -> [(String, YAMLNode)]?
     ) -> Self {
         Self(
             read: { node, job, diagnostics in
@@ -169,19 +171,21 @@ extension JobFieldCodec {
                     isShorthand ? .mapping([(subfields[0], node)]) : node, of: field.rawValue,
                     known: subfields + ["timeout", "idle_timeout", "proxy"],
                     &diagnostics)
-                guard let primary = table[subfields[0]] else {
+                let primary = table[subfields[0]]
+                guard primary != nil || field == .port && !isShorthand && table["target"] == nil
+                else {
                     // Add no second error if a misspelled field was already reported.
                     guard table.isValid else { return }
+                    let subject = table["target"] == nil ? field.rawValue : "target"
                     return diagnostics.report(
-                        node.position, "'\(field.rawValue)' requires '\(subfields[0])'")
+                        node.position, "'\(subject)' requires '\(subfields[0])'")
                 }
                 guard job.spec.port == nil else {
                     return diagnostics.report(
                         node.position, "a job cannot have both 'port' and 'socket'")
                 }
-                guard var port = read(primary, table, &diagnostics).map(JobPort.init) else {
-                    return
-                }
+                let endpoint = primary.map { read($0, table, &diagnostics) } ?? .some(.byKey)
+                guard var port = endpoint.map(JobPort.init) else { return }
                 let timeout = table["timeout"].flatMap {
                     diagnostics.parseDuration(
                         $0, of: "timeout", in: .milliseconds(100) ... .seconds(3600))
@@ -198,8 +202,7 @@ extension JobFieldCodec {
                 job.spec.port = port
             },
             write: { spec, includeDefaults in
-                guard let port = spec.port, case var pairs = write(port.endpoint), !pairs.isEmpty
-                else { return nil }
+                guard let port = spec.port, var pairs = write(port.endpoint) else { return nil }
                 if field == .socket,
                     includeDefaults || port.mode != JobPort.defaultMode(hasGroup: port.group != nil)
                 {
@@ -213,7 +216,7 @@ extension JobFieldCodec {
                     pairs.append(("idle_timeout", .plain(DurationFormat.format(timeout))))
                 }
                 if port.hasProxyHeader { pairs.append(("proxy", .plain("true"))) }
-                return pairs.count == 1 ? pairs[0].1 : .mapping(pairs)
+                return pairs.count == 1 && port.hasListener ? pairs[0].1 : .mapping(pairs)
             }, expandsInstance: true, overrides: [.port, .socket])
     }
 }

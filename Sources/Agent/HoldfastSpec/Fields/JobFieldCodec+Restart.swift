@@ -41,6 +41,7 @@ extension JobFieldCodec {
             return
         }
         job.spec.restart.condition = condition
+        job.hasRestartCondition = true
     }
 
     /// Parses `move_after`, and returns `nil` for `never` or after reporting an error.
@@ -101,7 +102,8 @@ extension JobFieldCodec {
         if spec.schedule == nil, includeDefaults || restart != defaults {
             let limit = restart.limit.map { "\($0.count) in \(DurationFormat.format($0.within))" }
             fields = [
-                ("policy", .plain(restart.condition.keyword)), ("delay", .duration(restart.delay)),
+                ("policy", spec.maxInstances == nil ? .plain(restart.condition.keyword) : nil),
+                ("delay", .duration(restart.delay)),
                 ("max_delay", .duration(restart.maximumDelay)),
                 ("limit", limit.map(YAMLNode.plain)),
             ]

@@ -96,6 +96,22 @@ extension JobFieldCodec {
             })
     }
 
+    /// The job fields that are not allowed in a stored template.
+    static let disallowedInTemplates = Self.disallowedInQueues.filter {
+        ![.port, .restart, .maxInstances].contains($0)
+    }
+
+    static var maxInstances: Self {
+        Self(
+            read: { node, job, diagnostics in
+                let range = 1...Int64(Limits.instanceCount)
+                let count = diagnostics.parseInteger(node, of: "max_instances", in: range)
+                job.spec.maxInstances = count.map { UInt32($0) }
+            },
+            write: { spec, _ in spec.maxInstances.map { .plain("\($0)") } },
+            overrides: Self.disallowedInTemplates)
+    }
+
     static var schedule: Self {
         Self(
             read: { node, job, diagnostics in

@@ -40,10 +40,11 @@ extension DiagnosticCollector {
     private mutating func parseGrant(_ node: YAMLNode) -> HostConfiguration.AccessControl.Grant? {
         let table = YAMLFieldTable(
             node, of: "a grant",
-            known: ["user", "group", "buckets", "queues", "locks", "sequences"], &self)
+            known: ["user", "group", "buckets", "queues", "locks", "sequences", "jobs"], &self)
         var names: [GrantedAccess: [String]] = [:]
         for (access, noun) in [
             (GrantedAccess.queue, "queue"), (.lock, "lock"), (.sequence, "sequence"),
+            (.job, "job"),
         ] {
             names[access] = table[noun + "s"].map { self.parsePatterns($0, of: noun) }
         }

@@ -64,7 +64,9 @@ extension JobSpec {
             if self.container != nil { add(self.program(self.command), .command) }
             return uses
         }
-        if self.hasOwnProcess || self.taskProgram != nil && self.container == nil {
+        if self.hasOwnProcess || self.maxInstances != nil
+            || self.taskProgram != nil && self.container == nil
+        {
             add(self.program(self.command), .command)
             add(self.scriptProgram, .command)
         }

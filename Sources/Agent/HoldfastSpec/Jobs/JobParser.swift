@@ -9,6 +9,8 @@ struct JobParser {
     var schedule: ParsedSchedule?
     /// Whether `restart` sets more than `move_after`.
     var hasRestartPolicy = false
+    /// Whether `restart` sets `policy`.
+    var hasRestartCondition = false
     /// Whether `extra_ports` lists a port.
     var hasExtraPorts = false
     /// Whether this definition is the `defaults` section.
@@ -52,7 +54,28 @@ struct JobParser {
                         ? "each task would empty it while others run; use 'protect: [tmp]'"
                         : "it runs the tasks added with 'holdfast queue add'"))
         }
+        if self.spec.maxInstances != nil { self.checkTemplate(&diagnostics) }
         self.isValid = diagnostics.count == initialErrorCount
+    }
+
+    /// Reports the fields that a stored template cannot have.
+    private func checkTemplate(_ diagnostics: inout DiagnosticCollector) {
+        let subject = "a template with 'max_instances' cannot have"
+        for field in JobFieldCodec.disallowedInTemplates {
+            guard let position = self.fieldPositions[field] else { continue }
+            diagnostics.report(
+                position,
+                "\(subject) '\(field.rawValue)': callers start its keys, which exist only while they run"
+            )
+        }
+        if self.layers.isEmpty, self.hasRestartCondition || self.spec.restart.limit != nil,
+            let position = self.fieldPositions[.restart]
+        {
+            diagnostics.report(
+                position,
+                "\(subject) a restart 'policy' or 'limit': a key starts again for its next caller; "
+                    + "set only 'delay' and 'max_delay'")
+        }
     }
 
     /// Returns whether the job has a field only because the `defaults` section sets it.
@@ -84,7 +107,19 @@ struct JobParser {
     /// Errors about missing fields are reported at `position`, the position of the job's key.
     func finish(at position: SourcePosition, _ diagnostics: inout DiagnosticCollector) -> JobSpec? {
         let initialErrorCount = diagnostics.count
-        if self.spec.port?.idleTimeout != nil, self.spec.start != .onDemand {
+        let isTemplate = self.spec.maxInstances != nil
+        if isTemplate, self.isValid, self.spec.port?.hasListener != false {
+            diagnostics.report(
+                self.fieldPositions[.port] ?? position,
+                "a template with 'max_instances' needs a 'port' without 'listen', such as "
+                    + "'port: {idle_timeout: 10m}', because callers connect by key")
+        }
+        if self.hasExtraPorts, self.spec.port?.hasListener == false, !isTemplate {
+            diagnostics.report(
+                self.fieldPositions[.extraPorts] ?? position,
+                "a job with 'extra_ports' must set 'listen' under 'port'")
+        }
+        if self.spec.port?.idleTimeout != nil, self.spec.start != .onDemand, !isTemplate {
             diagnostics.report(position, "a job with 'idle_timeout' must have 'start: on-demand'")
         }
         if let field = self.fieldPositions[.address], self.spec.schedule != nil {
@@ -100,7 +135,8 @@ struct JobParser {
                 "a job with 'extra_ports' must have 'port' or 'socket'; make one of the ports its "
                     + "'port'")
         }
-        if self.commandPosition == nil, self.spec.hasOwnProcess, self.spec.container == nil,
+        if self.commandPosition == nil, self.spec.hasOwnProcess || isTemplate,
+            self.spec.container == nil,
             self.isValid
         {
             diagnostics.report(position, "the job requires 'command' or 'shell'")
@@ -114,7 +150,9 @@ struct JobParser {
         self.finishProbes(of: &spec, &diagnostics)
         self.checkSocketPath(at: position, &diagnostics)
         guard diagnostics.count == initialErrorCount else { return nil }
-        if !spec.hasOwnProcess, spec.command.isEmpty || spec.container != nil {
+        if isTemplate {
+            (spec.restart.condition, spec.restart.limit) = (RestartPolicy().condition, nil)
+        } else if !spec.hasOwnProcess, spec.command.isEmpty || spec.container != nil {
             spec.command = QueuePolicy.placeholderCommand
         }
         if spec.schedule != nil {
@@ -231,6 +269,9 @@ extension JobSpec {
                 ? "'cluster_alerts' belongs at the top level of the jobs file"
                 : "the name '\(key)' is reserved for 'cluster_alerts'"
         }
+        guard self.maxInstances == nil || key.template == key else {
+            return "only a template, such as 'worker@', can have 'max_instances'"
+        }
         return self.queue.flatMap { _ in QueuePolicy.validationError(forName: key) }
     }
 
@@ -271,6 +312,9 @@ extension JobSpec {
         .mapping(
             JobField.allCases.compactMap { field in
                 if self.queue != nil, JobFieldCodec.disallowedInQueues.contains(field) {
+                    return nil
+                }
+                if self.maxInstances != nil, JobFieldCodec.disallowedInTemplates.contains(field) {
                     return nil
                 }
                 if self.isClusterAlerts, !JobFieldCodec.allowedInClusterAlerts.contains(field) {

@@ -7,6 +7,12 @@ struct JobsFileParser {
         var key: Key
         var position: SourcePosition
         var body: YAMLNode
+
+        /// Whether the block is a template that the cluster stores, instead of one that jobs inherit from.
+        var isStoredTemplate: Bool {
+            guard case .mapping(let fields) = self.body.content else { return false }
+            return fields.contains { $0.field == .maxInstances } && JobsFile.isTemplate(self.key)
+        }
     }
 
     /// A template or the `defaults` section, from which jobs inherit fields.
@@ -104,7 +110,22 @@ struct JobsFileParser {
             }
         }
         let blocks = self.expandInstances(of: written, &diagnostics)
-        self.parseTemplates(blocks, &diagnostics)
+        let stored = Set(blocks.filter(\.isStoredTemplate).map(\.key))
+        self.parseTemplates(blocks.filter { !stored.contains($0.key) }, &diagnostics)
+        for block in blocks {
+            guard let template = block.key.template, stored.contains(template) else { continue }
+            if template != block.key {
+                diagnostics.report(
+                    block.position,
+                    "\(quoted(template.text)) has 'max_instances', so callers start its keys; "
+                        + "remove the instance \(quoted(block.key.text))")
+            } else if let position = block.body.positionOfInstanceSpecifier {
+                diagnostics.report(
+                    position,
+                    "a template with 'max_instances' cannot have '%i', because callers choose the "
+                        + "name; read $HOLDFAST_KEY in the program instead")
+            }
+        }
         for block in blocks where self.templates[ByteEqualString(block.key.text)] == nil {
             self.addJob(block, &diagnostics)
         }
@@ -213,7 +234,7 @@ struct JobsFileParser {
         // A setting of the defaults, or of a template, need not suit every job that inherits it.
         var ignored = DiagnosticCollector(file: diagnostics.file)
         if spec.placement.removeIneffectiveSettings(
-            of: block.key, isService: spec.schedule == nil && spec.queue == nil) != nil
+            of: block.key, isService: spec.schedule == nil && spec.hasOwnProcess) != nil
         {
             let own = JobParser(block.body, of: "a job", &ignored)
             Self.checkPlacement(of: block, own, in: job, &diagnostics)
@@ -286,7 +307,7 @@ extension JobsFileParser {
     ) {
         var placement = written.spec.placement
         placement.require = job.spec.placement.require
-        let isService = job.schedule == nil && job.spec.queue == nil
+        let isService = job.schedule == nil && job.spec.hasOwnProcess
         guard let problem = placement.removeIneffectiveSettings(of: block.key, isService: isService)
         else { return }
         diagnostics.report(
@@ -314,7 +335,7 @@ extension JobsFileParser {
     private mutating func checkPort(
         of key: Key, _ job: JobParser, _ diagnostics: inout DiagnosticCollector
     ) {
-        guard let port = job.spec.port,
+        guard let port = job.spec.port, port.hasListener,
             let position = job.fieldPositions[.port] ?? job.fieldPositions[.socket]
         else { return }
         let countBefore = self.ports.count

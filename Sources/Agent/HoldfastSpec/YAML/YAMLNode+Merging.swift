@@ -50,6 +50,20 @@ extension YAMLNode {
                 }), at: self.position)
     }
 
+    /// The position of the first value that has `%i`.
+    var positionOfInstanceSpecifier: SourcePosition? {
+        switch self.content {
+        case .scalar(let text, _):
+            let isExpanded =
+                JobTemplateSyntax.expand(text, instance: "")
+                != JobTemplateSyntax.expand(text, instance: "1")
+            return isExpanded ? self.position : nil
+        case .sequence(let items): return items.lazy.compactMap(\.positionOfInstanceSpecifier).first
+        case .mapping(let pairs):
+            return pairs.lazy.compactMap(\.value.positionOfInstanceSpecifier).first
+        }
+    }
+
     private func replacingInstance(by instance: String) -> Self {
         var result = self
         switch self.content {

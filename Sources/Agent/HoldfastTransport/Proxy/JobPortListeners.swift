@@ -81,13 +81,34 @@ package final class JobPortListeners {
         }
     }
 
+    /// The decisions about the clients of the shared socket, which need the cluster's records.
+    package protocol SharedSocketPolicy: Sendable {
+        /// Decides about a client of a key that has no listener on this host, and calls `completion` on any thread.
+        func admit(
+            _ socket: CInt, to key: Key, _ completion: @escaping @Sendable (Admission) -> Void)
+
+        /// Returns the line that tells a client why it was refused.
+        func reply(for refusal: Refusal) -> [UInt8]
+    }
+
+    package enum Admission: Sendable {
+        case admit(PortConfiguration)
+        /// The job has a listener, which this host is about to open.
+        case retry
+        case refuse(reply: [UInt8])
+    }
+
+    /// The reasons for which the port loop refuses a client of the shared socket.
+    package enum Refusal: Error, Sendable {
+        case invalidKey
+        case deniedBySocket(Key)
+        case timedOut(Key)
+    }
+
     package let proxy: PortProxy
     private let sockets: Listeners
     private var ports: [Key: PortConfiguration] = [:]
     private var listeners: [Binding: EventLoopFuture<any Channel>] = [:]
-    /// The sockets that are open, opening, or waiting for a retry, without their companions.
-    private var wanted: Set<Binding> = []
-    private var opened: Set<Binding> = []
     /// The companions of the sockets that are open.
     private var companions: [Binding: Binding] = [:]
     private var errors: [Binding: String] = [:]
@@ -102,42 +123,43 @@ package final class JobPortListeners {
         self.errors.map { ListenError(key: $0.key, name: $0.name, why: $1) }
     }
 
-    /// Listens on exactly the given ports and closes all other listeners.
+    /// Replaces the listeners of the given jobs, where `nil` closes all of a job's.
     ///
-    /// A port of 127.0.0.1 is also served at ::1, if the host has that address. Addresses that
-    /// failed earlier are retried.
-    package func set(_ ports: [Key: PortConfiguration]) {
-        var wanted: Set<Binding> = []
-        for (key, port) in ports {
-            if let address = port.address {
-                wanted.insert(Binding(key: key, port: PortProxy.mainPort, address: address))
+    /// A port of 127.0.0.1 is also served at ::1, if the host has that address.
+    package func update(_ changes: [Key: PortConfiguration?]) {
+        var wanted: [Binding] = []
+        for (key, port) in changes {
+            let (previous, bindings) = (self.ports[key], Self.bindings(of: key, port))
+            self.ports[key] = port
+            for old in Self.bindings(of: key, previous) where !bindings.contains(old) {
+                self.close(old)
+                if let companion = self.companions.removeValue(forKey: old) {
+                    self.close(companion)
+                }
             }
-            for extra in port.extraPorts {
-                wanted.insert(Binding(key: key, port: extra.number, address: extra.address))
+            wanted += bindings
+            if port?.policy.map({ AnyHashable($0) }) != previous?.policy.map({ AnyHashable($0) }),
+                let main = bindings.first, self.listeners[main] != nil
+            {
+                self.applyPolicy(of: key)
             }
         }
-        for old in exchange(&self.wanted, with: wanted).subtracting(wanted) {
-            self.close(old)
-            if let companion = self.companions.removeValue(forKey: old) { self.close(companion) }
-        }
-        let previous = exchange(&self.ports, with: ports)
-        for (key, port) in ports {
-            let old = previous[key]?.policy.map { AnyHashable($0) }
-            guard port.policy.map({ AnyHashable($0) }) != old, let address = port.address,
-                self.listeners[Binding(key: key, port: PortProxy.mainPort, address: address)] != nil
-            else { continue }
-            self.applyPolicy(of: key)
-        }
-        for binding in Array(self.companions.values) + Array(wanted) { self.open(binding) }
+        for binding in wanted { self.open(binding) }
     }
 
-    /// Returns whether the main port of a job accepts connections at an address.
-    package func isListening(for key: Key, at address: SocketAddress) -> Bool {
-        self.opened.contains(Binding(key: key, port: PortProxy.mainPort, address: address))
+    /// Tries again to listen at the addresses that have failed.
+    package func retry() {
+        for binding in Array(self.errors.keys) { self.open(binding) }
+    }
+
+    private static func bindings(of key: Key, _ port: PortConfiguration?) -> [Binding] {
+        guard let port else { return [] }
+        let main = port.address.map { [Binding(key: key, port: PortProxy.mainPort, address: $0)] }
+        return (main ?? [])
+            + port.extraPorts.map { Binding(key: key, port: $0.number, address: $0.address) }
     }
 
     private func close(_ binding: Binding) {
-        self.opened.remove(binding)
         self.errors[binding] = nil
         self.listeners.removeValue(forKey: binding)?.whenSuccess { [sockets = self.sockets] in
             sockets.close($0)
@@ -147,7 +169,8 @@ package final class JobPortListeners {
     private func open(_ binding: Binding) {
         guard self.listeners[binding] == nil else { return }
         let listener = self.listen(at: binding.address) {
-            try self.admit($0, to: binding.key, port: binding.port, isFramed: false)
+            guard let port = self.ports[binding.key] else { throw ChannelError.ioOnClosedChannel }
+            try self.admit($0, to: binding.key, port, number: binding.port) { [] }
         }
         self.listeners[binding] = listener
         listener.assumeIsolated().whenComplete { result in
@@ -163,7 +186,6 @@ package final class JobPortListeners {
     }
 
     private func didOpen(_ binding: Binding) {
-        self.opened.insert(binding)
         if binding.address.pathname != nil { self.applyPolicy(of: binding.key) }
         // Only now, because ::1 would take the `localhost` clients of a program that has the port
         // at 127.0.0.1.
@@ -179,13 +201,19 @@ package final class JobPortListeners {
 
     /// Listens on a socket that is shared by all jobs.
     ///
-    /// Each client first sends a line with the key of the job to connect to.
-    package func listenOnSharedSocket(at address: SocketAddress) -> EventLoopFuture<Void> {
+    /// Each client first sends a line with the key of the job to connect to. See `JobSocketDirectory`.
+    package func listenOnSharedSocket(at address: SocketAddress, _ policy: any SharedSocketPolicy)
+        -> EventLoopFuture<Void>
+    {
         self.listen(at: address) { channel in
             try PassedDescriptorDefense.protectReads(of: channel)
             try channel.pipeline.syncOperations.addHandler(
-                ProxyJobKeyReader {
-                    try self.admit(channel, to: $0, port: PortProxy.mainPort, isFramed: true)
+                ProxyJobKeyReader { line in
+                    let isFramed = !line.hasSuffix("\traw")
+                    guard let key = try? Key(String(line.dropLast(isFramed ? 0 : 4))) else {
+                        return Self.refuse(channel, policy.reply(for: .invalidKey))
+                    }
+                    self.admitByKey(channel, to: key, isFramed: isFramed, policy)
                 })
         }.map { _ in
             // Every user may connect. `admit` checks the policy of the job that the client names.
@@ -211,36 +239,80 @@ package final class JobPortListeners {
         )
     }
 
-    private func admit(_ channel: any Channel, to key: Key, port number: UInt16, isFramed: Bool)
-        throws
-    {
-        let extra = self.ports[key]?.extraPorts.first { $0.number == number }
-        guard let port = self.ports[key], extra != nil || number == PortProxy.mainPort else {
+    private func admitByKey(
+        _ channel: any Channel, to key: Key, isFramed: Bool, _ policy: any SharedSocketPolicy,
+        attempts: Int = 250
+    ) {
+        func admit(_ port: PortConfiguration) {
+            do {
+                let endpoint = try self.admit(channel, to: key, port, number: PortProxy.mainPort) {
+                    policy.reply(for: .timedOut(key))
+                }
+                (endpoint.awaitsReply, endpoint.isFramed) = (true, isFramed)
+                let pipeline = channel.pipeline.syncOperations
+                pipeline.removeHandler(
+                    try pipeline.handler(type: ProxyJobKeyReader.self), promise: nil)
+            } catch {
+                Self.refuse(channel, (error as? Refusal).map(policy.reply) ?? [])
+            }
+        }
+        if let port = self.ports[key] { return admit(port) }
+        let decision = channel.eventLoop.makePromise(of: Admission.self)
+        decision.futureResult.assumeIsolated().whenSuccess { admission in
+            guard channel.isActive else { return }
+            switch admission {
+            case .admit(let port): admit(port)
+            case .refuse(let reply): Self.refuse(channel, reply)
+            case .retry where attempts == 0: Self.refuse(channel, policy.reply(for: .timedOut(key)))
+            case .retry:
+                channel.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(20)) {
+                    self.admitByKey(
+                        channel, to: key, isFramed: isFramed, policy, attempts: attempts - 1)
+                }
+            }
+        }
+        let isAsked: Void? = try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(
+            of: CInt.self
+        ) { policy.admit($0, to: key) { decision.succeed($0) } }
+        if isAsked == nil { decision.succeed(.refuse(reply: [])) }
+    }
+
+    private static func refuse(_ channel: any Channel, _ reply: [UInt8]) {
+        channel.writeAndFlush(ByteBuffer(bytes: reply), promise: nil)
+        channel.close(promise: nil)
+    }
+
+    @discardableResult
+    private func admit(
+        _ channel: any Channel, to key: Key, _ port: PortConfiguration, number: UInt16,
+        timeoutReply: @escaping () -> [UInt8]
+    ) throws -> ProxySocketEndpoint {
+        let extra = port.extraPorts.first { $0.number == number }
+        guard extra != nil || number == PortProxy.mainPort else {
             throw ChannelError.ioOnClosedChannel
         }
         if extra == nil, let policy = port.policy {
             let isAdmitted = try channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(
                 of: CInt.self
             ) { policy.admits($0) }
-            guard isAdmitted == true else { throw JobSocketAccessDenied() }
+            guard isAdmitted == true else { throw Refusal.deniedBySocket(key) }
         }
         let endpoint = ProxySocketEndpoint(
             budget: self.proxy.budget,
             header: extra?.hasProxyHeader ?? port.hasProxyHeader
                 ? ProxyProtocolHeader.bytes(from: channel.remoteAddress, to: channel.localAddress)
                 : nil)
-        endpoint.isFramed = isFramed
         try endpoint.attach(to: channel)
         // The channel does not become active until the next event loop iteration.
         channel.eventLoop.assumeIsolated().execute {
-            guard self.ports[key] != nil, !endpoint.isClosed else { return endpoint.reset() }
-            self.proxy.connect(endpoint, to: key, port: number, within: port.connectTimeout)
+            guard !endpoint.isClosed else { return endpoint.reset() }
+            self.proxy.connect(
+                endpoint, to: key, port: number, within: port.connectTimeout,
+                timeoutReply: timeoutReply)
         }
+        return endpoint
     }
 }
-
-/// The error for a client that the access policy of a job's socket rejects.
-private struct JobSocketAccessDenied: Error {}
 
 /// Reads the first line from a client, which contains the key of the job to connect to.
 ///
@@ -248,11 +320,11 @@ private struct JobSocketAccessDenied: Error {}
 private final class ProxyJobKeyReader: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
 
-    private let onKey: (Key) throws -> Void
+    private var onLine: ((String) -> Void)?
     private var line: [UInt8] = []
     private var timer: Scheduled<Void>?
 
-    init(_ onKey: @escaping (Key) throws -> Void) { self.onKey = onKey }
+    init(_ onLine: @escaping (String) -> Void) { self.onLine = onLine }
 
     func handlerAdded(context: ChannelHandlerContext) {
         self.timer = context.eventLoop.scheduleTask(in: .seconds(10)) {
@@ -260,18 +332,19 @@ private final class ProxyJobKeyReader: ChannelInboundHandler, RemovableChannelHa
         }
     }
 
-    func handlerRemoved(context: ChannelHandlerContext) { self.timer?.cancel() }
+    func handlerRemoved(context: ChannelHandlerContext) {
+        self.timer?.cancel()
+        self.onLine = nil
+    }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        guard self.onLine != nil else { return context.close(promise: nil) }
         self.line += Self.unwrapInboundIn(data).readableBytesView
-        guard self.line.contains(0x0A) || self.line.count > Limits.keyBytes else { return }
-        do {
-            try self.onKey(Key(String(decoding: self.line.dropLast(), as: UTF8.self)))
-            context.pipeline.syncOperations.removeHandler(self, promise: nil)
-        } catch {
-            let reply = error is JobSocketAccessDenied ? "!" : "?"
-            context.channel.writeAndFlush(ByteBuffer(string: reply), promise: nil)
-            context.close(promise: nil)
-        }
+        guard self.line.contains(0x0A) || self.line.count > Limits.keyBytes + 4 else { return }
+        self.timer?.cancel()
+        // Bytes that are not UTF-8 must not lead to the key that has their replacement character.
+        let text =
+            self.line.last == 0x0A ? String(validating: self.line.dropLast(), as: UTF8.self) : nil
+        self.onLine.take()?(text ?? "")
     }
 }

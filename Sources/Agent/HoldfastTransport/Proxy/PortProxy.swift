@@ -61,12 +61,17 @@ package final class PortProxy {
         var route = Route(token: 0)
         var queues: [UInt16: ConnectQueue] = [:]
         var endpoints: [ObjectIdentifier: (end: ProxySocketEndpoint, token: Token)] = [:]
-        /// The time at which the route last changed or a connection to the local run was closed.
+        var admission = RunAdmission()
+        /// The time at which the job last had a new client.
         var lastUse = NIODeadline.now()
+        /// The reason to give a client of the shared socket that has waited in vain.
+        var timeoutReply: [UInt8]?
         let share = ProxyStreamResourceLimits.JobShare()
 
         var hasWaitingClients: Bool {
-            self.queues.values.contains { $0.waiting.contains { !$0.isClosed } }
+            self.queues.values.contains {
+                $0.connectingCount > 0 || $0.waiting.contains { !$0.isClosed }
+            }
         }
     }
 
@@ -78,6 +83,8 @@ package final class PortProxy {
     /// The limit starts at 1 and grows by 1 with each success (slow start).
     private static let maxConcurrentConnects = 32
     private static let retryDelay = TimeAmount.milliseconds(20)
+    /// How long the route to another host is kept without a client.
+    private static let routeRetention = TimeAmount.seconds(10)
     private static let attachTimeout = TimeAmount.seconds(10)
     /// The places of the runners' sockets, for a guard that is root or has the agent's user.
     private static let runnerSocketDirectories = [0, geteuid()].flatMap {
@@ -110,7 +117,8 @@ package final class PortProxy {
     ///   - host: The name of this host.
     ///   - security: This host's TLS credentials.
     ///   - loop: The event loop on which all calls are made.
-    ///   - onDemand: Called when the first client starts waiting for a job that is not running.
+    ///   - onDemand: Called when a client starts to wait for a job that has no route, or its run has
+    ///     refused a client.
     ///   - socketBelongsToRun: Returns whether the given process, or one of its descendants, is
     ///     listening at the other end of a Unix socket.
     package init(
@@ -130,28 +138,39 @@ package final class PortProxy {
     /// memory.
     package func onMemoryFreed(_ body: @escaping () -> Void) { self.budget.onMemoryFreed = body }
 
-    /// The keys of the jobs that have clients.
-    ///
-    /// The value is whether any of those clients are waiting for a connection.
-    package var keysWithClients: [Key: Bool] {
-        self.jobs.compactMapValues { job in
-            let hasWaiters = job.hasWaitingClients
-            return hasWaiters || !job.endpoints.isEmpty ? hasWaiters : nil
-        }
+    /// The result of a periodic check of all jobs.
+    package struct Survey: Sendable {
+        /// The jobs whose clients wait for a connection.
+        package var awaited: [Key] = []
+        /// The runs on this host that accept no more connections, and must be stopped (C39).
+        package var idle: [(key: Key, token: Token)] = []
+        /// The jobs whose routes were dropped, because they have no client and no run on this host.
+        package var dropped: [Key] = []
     }
 
-    /// The runs on this host that have had no connection for their `idleTimeout`.
+    /// Checks all jobs, and closes the runs that have been idle for their `idleTimeout` if `mayCloseRuns` is set.
     ///
     /// The connections of all hosts count, because they all pass through this proxy.
-    package var idleRuns: [(key: Key, token: Token)] {
+    package func survey(mayCloseRuns: Bool) -> Survey {
+        var survey = Survey()
         let now = NIODeadline.now()
-        return self.jobs.compactMap { key, job in
-            guard let timeout = job.route.idleTimeout, job.endpoints.isEmpty,
-                !job.hasWaitingClients,
-                now >= job.lastUse + TimeAmount(timeout)
-            else { return nil }
-            return (key, job.route.token)
+        for (key, job) in self.jobs {
+            if job.hasWaitingClients {
+                survey.awaited.append(key)
+            } else if let timeout = job.route.idleTimeout {
+                if mayCloseRuns { job.admission.closeIfIdle(for: timeout, at: now.nanoseconds) }
+            } else if job.route.host != self.host, job.endpoints.isEmpty,
+                job.route.host == nil || now > job.lastUse + Self.routeRetention
+            {
+                survey.dropped.append(key)
+            }
+            if job.admission.isClosed, job.route.host == self.host {
+                survey.idle.append((key, job.route.token))
+            }
         }
+        for key in survey.dropped { self.jobs[key] = nil }
+        self.jobs.shrink()
+        return survey
     }
 
     private func connections(for key: Key) -> JobConnections {
@@ -161,14 +180,15 @@ package final class PortProxy {
     }
 
     /// Updates the route to the job `key`.
-    ///
-    /// Pass `nil` if the job no longer has a port.
-    package func set(_ route: Route?, of key: Key) {
+    package func set(_ route: Route, of key: Key) {
         let job = self.connections(for: key)
-        job.route = route ?? Route(token: .max)
+        guard route != exchange(&job.route, with: route) else { return }
+        if route.host == self.host {
+            job.admission.serve(route.token, at: NIODeadline.now().nanoseconds)
+        }
+        if route.host != nil { job.timeoutReply = nil }
         job.queues = job.queues.filter { !$1.waiting.isEmpty || $1.connectingCount > 0 }
         for queue in job.queues.values { queue.connectLimit = 1 }
-        job.lastUse = .now()
         for (endpoint, token) in job.endpoints.values {
             if endpoint.onConnectResult != nil, token != job.route.token || job.route.host == nil {
                 // No data from this client has been sent yet, so it can wait for the next run.
@@ -178,23 +198,21 @@ package final class PortProxy {
                 endpoint.runDidEnd()
             }
         }
-        guard route == nil else {
-            for queue in job.queues.values { self.connectWaitingClients(key, job, queue) }
-            return
-        }
-        self.jobs[key] = nil
+        for queue in job.queues.values { self.connectWaitingClients(key, job, queue) }
+    }
+
+    /// Turns away the clients that wait for a job, because nothing will start it.
+    ///
+    /// The clients of the shared socket receive `reply`.
+    package func refuseWaitingClients(of key: Key, reply: [UInt8]) {
+        guard let job = self.jobs[key], job.route.host == nil else { return }
         for queue in job.queues.values {
-            for endpoint in queue.waiting { endpoint.reset() }
+            while let client = queue.waiting.popFirst() { client.refuse(reply) }
         }
     }
 
-    /// Resets the clients that wait for a job, because nothing will start it.
-    package func refuseWaitingClients(of key: Key) {
-        guard let job = self.jobs[key], job.route.host == nil else { return }
-        for queue in job.queues.values {
-            while let client = queue.waiting.popFirst() { client.reset() }
-        }
-    }
+    /// Sets what the waiting clients of the shared socket receive when their time is up.
+    package func explainWait(for key: Key, reply: [UInt8]) { self.jobs[key]?.timeoutReply = reply }
 
     // MARK: Clients
 
@@ -211,16 +229,18 @@ package final class PortProxy {
 
     /// Queues a client until the job accepts its connection.
     ///
-    /// The client is reset if `timeout` elapses first.
+    /// The client is refused if `timeout` elapses first, by default with `timeoutReply`.
     func connect(
-        _ client: ProxySocketEndpoint, to key: Key, port: UInt16, within timeout: Duration
+        _ client: ProxySocketEndpoint, to key: Key, port: UInt16, within timeout: Duration,
+        timeoutReply: @escaping () -> [UInt8]
     ) {
         let job = self.connections(for: key)
+        job.lastUse = .now()
         let queue = job.queues[port] ?? ConnectQueue(port: port)
         job.queues[port] = queue
         client.share = job.share
         let timer = self.loop.assumeIsolated().scheduleTask(in: TimeAmount(timeout)) {
-            if !client.isOpen { client.reset() }
+            if !client.isOpen { client.refuse(job.timeoutReply ?? timeoutReply()) }
         }
         client.onClose = {
             timer.cancel()
@@ -310,6 +330,7 @@ package final class PortProxy {
         guard !exchange(&queue.isBackingOff, with: true) else { return }
         self.loop.assumeIsolated().scheduleTask(in: Self.retryDelay) {
             queue.isBackingOff = false
+            if job.hasWaitingClients { self.onDemand(key) }
             self.connectWaitingClients(key, job, queue)
         }
     }
@@ -339,8 +360,8 @@ package final class PortProxy {
     /// valid.
     private func open(_ key: Key, _ token: Token, port: UInt16, for client: any ProxyStreamEndpoint)
     {
-        guard let job = self.jobs[key], job.route.token == token,
-            let target = job.route.targets[port], .now() < self.leaseDeadline
+        guard let job = self.jobs[key], let target = job.route.targets[port],
+            .now() < self.leaseDeadline, job.admission.openStream(to: token)
         else { return client.handle(.reset) }
         let (endpoint, processID) = (ProxySocketEndpoint(budget: self.budget), job.route.processID)
         (endpoint.isJob, endpoint.share) = (true, job.share)
@@ -349,7 +370,7 @@ package final class PortProxy {
         job.endpoints[ObjectIdentifier(endpoint)] = (endpoint, token)
         endpoint.onClose = {
             job.endpoints[ObjectIdentifier(endpoint)] = nil
-            job.lastUse = .now()
+            job.admission.closeStream(to: token, at: NIODeadline.now().nanoseconds)
         }
         self.connect(endpoint, to: target, ofRun: processID)
     }
@@ -446,4 +467,8 @@ package final class PortProxy {
             self.unauthenticated.add(channel, hasPass: hasPass)?.close(promise: nil)
         }
     }
+}
+
+extension NIODeadline {
+    fileprivate var nanoseconds: Int64 { Int64(clamping: self.uptimeNanoseconds) }
 }

@@ -26,10 +26,9 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
     ///
     /// Set only while a client's connection attempt is pending.
     var onConnectResult: ((_ isAccepted: Bool) -> Void)?
-    /// Whether output to the client is framed.
-    ///
-    /// A framed client receives a newline when the stream opens, a length before each chunk, and a
-    /// zero length at the end.
+    /// Whether the client awaits a newline when the stream opens, or else the reason for its refusal.
+    var awaitsReply = false
+    /// Whether the client receives a length before each chunk, and a zero length at the end.
     var isFramed = false
     /// Whether the socket is connected to a job instead of a client.
     var isJob = false
@@ -114,7 +113,7 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
     /// Opens the stream and starts forwarding data.
     func open() {
         self.isOpen = true
-        if self.isFramed {
+        if self.awaitsReply {
             self.write(ByteBuffer(string: "\n"), payloadBytes: 0)
             self.scheduleFlush()
         }
@@ -250,6 +249,15 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
         guard self.hasReceivedEnd else { return self.reset() }
         self.peer?.handle(.reset)
         self.handle(.reset)
+    }
+
+    /// Turns away a client whose stream has not opened.
+    func refuse(_ reply: [UInt8]) {
+        if self.awaitsReply {
+            self.context?.writeAndFlush(
+                Self.wrapOutboundOut(ByteBuffer(bytes: reply)), promise: nil)
+        }
+        self.reset()
     }
 
     /// Aborts the stream immediately at both endpoints.

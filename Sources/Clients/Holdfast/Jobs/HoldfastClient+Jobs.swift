@@ -81,19 +81,22 @@ extension HoldfastClient {
 
     /// Returns the process of a key once it is ready, and starts it from `job` if there is none.
     ///
-    /// Any number of callers on any hosts get the same process. One that exists keeps its own definition.
+    /// Any number of callers on any hosts get the same process. One that exists keeps its own definition, and so
+    /// does a job from a jobs file or the key of a stored template. `restart` defaults to `on-failure`. A job
+    /// that has ended is forgotten after a day.
     ///
-    ///     let worker = try await holdfast.run("worker/7", ["command": ["/opt/shop/worker"], "port": 8007])
+    ///     let worker = try await holdfast.run("worker/7", ["command": ["/opt/shop/worker"], "port": ["timeout": "10s"]])
+    ///     let socket = try await holdfast.connect("worker/7")
     ///
     /// - Parameters:
     ///   - key: The key of the job, 1 to 255 bytes without control characters.
     ///   - job: The fields of a job in a jobs file, except `schedule`. See ``JobValue``.
     ///   - wait: How long to wait for the job to be ready, up to one hour.
-    /// - Returns: The location of the process, and where to connect to it.
+    /// - Returns: The location of the process.
     /// - Throws: ``HoldfastError/Code/invalidRequest``, with the name of the field, if the definition is invalid;
-    ///   ``HoldfastError/Code/notReady`` if the job has ended or the wait is over;
-    ///   ``HoldfastError/Code/conflict`` if the key belongs to a lock, a queue or a stopped job from a jobs
-    ///   file; ``HoldfastError/Code/unavailable`` if there is no quorum.
+    ///   ``HoldfastError/Code/notReady`` if the run that this call started has ended, or the wait is over;
+    ///   ``HoldfastError/Code/conflict`` if the key belongs to a lock or a queue, or the job is stopped
+    ///   or has reached its restart limit; ``HoldfastError/Code/unavailable`` if there is no quorum.
     public func run(_ key: String, _ job: JobDocument, wait: Duration = .seconds(30))
         async throws(HoldfastError) -> JobProcess
     {

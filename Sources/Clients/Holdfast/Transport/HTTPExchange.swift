@@ -131,7 +131,7 @@ package final class HTTPExchange: Sendable {
             }
     }
 
-    private static func connectFailure(_ error: any Error) -> TransportFailure {
+    static func connectFailure(_ error: any Error) -> TransportFailure {
         if let attempts = error as? NIOConnectionError {
             return attempts.connectionErrors.first.map { Self.connectFailure($0.error) }
                 ?? .connectFailed("the host name does not resolve", isForbidden: false)

@@ -122,7 +122,8 @@ extension AnyEndpoint {
 
     package static let runJob = Endpoint(
         .post, "/v1/keys/{key}/run", permission: .write,
-        summary: "Run a command as a job on one host of the cluster.",
+        summary:
+            "Return the process of a key, and start it if there is none. `restart` defaults to `on-failure`.",
         parameters: [.key, .wait, .attach, .requireReady],
         body: .json(JobDocument.self, maxBytes: commandBodyBytes),
         response: .json(KeyDocument.self))
@@ -166,7 +167,7 @@ extension AnyParameter {
     package static let onlyDependents = flag("dependents", "List only jobs that have `depends_on`.")
     package static let requireReady = flag(
         "require_ready",
-        "Fail with status 424 unless the job is ready within `wait`. The response then has `endpoint`."
+        "Fail with status 424 unless the job is ready within `wait`."
     )
     package static let omitDefinitions = flag("brief", "Omit the job definitions.")
     package static let start = flag("start", "Start the job first if it is an on-demand job.")

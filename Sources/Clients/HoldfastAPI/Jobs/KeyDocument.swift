@@ -11,7 +11,7 @@ public struct KeyDocument: Codable, Sendable {
         /// The job is defined but is not meant to run.
         case stopped
         /// The job is waiting for its next scheduled time, or the key is a queue that accepts
-        /// tasks.
+        /// tasks or a stored template that starts keys.
         case scheduled
         /// The job should run, but no host has claimed it yet or no host matches its constraints.
         case pending
@@ -167,6 +167,31 @@ public struct KeyDocument: Codable, Sendable {
         package init(number: UInt64, text: String) { (self.number, self.text) = (number, text) }
     }
 
+    /// The numbers of a stored template's keys, by state.
+    public struct Instances: Codable, Hashable, Sendable {
+        /// The keys whose process is ready.
+        public var running = 0
+        /// The keys whose process is not ready yet.
+        public var starting = 0
+        /// The keys whose last run has failed.
+        public var failed = 0
+        /// The keys that a user has stopped.
+        public var stopped = 0
+        /// The keys whose process has an earlier revision of the template.
+        public var outdated = 0
+
+        package init() {}
+
+        /// The counts for display, such as "1204 running, 2 failed".
+        package var text: String {
+            let others = [
+                (self.starting, "starting"), (self.failed, "failed"), (self.stopped, "stopped"),
+                (self.outdated, "on an earlier revision"),
+            ]
+            return "\(self.running) running" + others.map { $0 > 0 ? ", \($0) \($1)" : "" }.joined()
+        }
+    }
+
     /// The name of the job, lock or queue.
     public var key: String
     /// The state to show and to filter by: `failed` if there is a `failure`, and otherwise `phase`.
@@ -223,14 +248,14 @@ public struct KeyDocument: Codable, Sendable {
     public var nextTickSeconds: Double?
     /// The time zone of the job's schedule.
     public var timeZone: String?
-    /// The TCP port or socket name that every host proxies to the job.
+    /// The TCP port or socket name that every host proxies to the job, or `by key`.
     public var port: String?
     /// The other TCP ports that every host proxies to the job, by name.
     public var extraPorts: [String: Int]?
-    /// Where a client on this host connects to the job, in the response to a run with `require_ready`.
-    ///
-    /// It is the absolute path of a Unix socket, or an IP address and a port such as `127.0.0.1:8080` or `[::1]:8080`.
-    package var endpoint: String?
+    /// The counts of the keys, if this is a stored template.
+    public var instances: Instances?
+    /// The stored template from which the key was started.
+    public var template: String?
     /// The floating IP addresses in the job's definition, each with its prefix length.
     public var address: [String]?
     /// Whether the run has become ready.
@@ -306,6 +331,9 @@ public struct KeyDocument: Codable, Sendable {
     /// Whether the job or queue counts as failed.
     public var hasFailed: Bool { self.state == .failed }
 
+    /// Whether the key is a stored template, which has no process of its own.
+    package var isTemplate: Bool { self.instances != nil }
+
     /// The state for messages, followed by the phase if that differs, as in "failed (backoff)".
     ///
     /// A job that has a run is described by that run, as in "running (overdue)".
@@ -315,7 +343,9 @@ public struct KeyDocument: Codable, Sendable {
             return "\(self.phase.rawValue) (\(problem))"
         }
         // A queue that accepts tasks has no step of a lifecycle to report.
-        let isPlain = self.state == self.phase || self.tasks != nil && self.phase == .scheduled
+        let isPlain =
+            self.state == self.phase
+            || (self.tasks != nil || self.isTemplate) && self.phase == .scheduled
         return self.state.rawValue + (isPlain ? "" : " (\(self.phase.rawValue))")
     }
 
@@ -342,7 +372,7 @@ public struct KeyDocument: Codable, Sendable {
         case nextAttemptSeconds = "next_attempt_seconds"
         case nextTickSeconds = "next_tick_seconds"
         case timeZone = "timezone"
-        case port, endpoint, address, ready, works, tasks, description
+        case port, instances, template, address, ready, works, tasks, description
         case extraPorts = "extra_ports"
         case readyTimeoutSeconds = "ready_timeout_seconds"
         case statusText = "status_text"

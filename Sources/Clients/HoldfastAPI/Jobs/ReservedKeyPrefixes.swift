@@ -9,7 +9,7 @@ package enum ReservedKeyPrefixes {
     /// The prefix of the keys that `holdfast each` creates.
     package static let each = ".each/"
     /// The prefixes of temporary keys, which are used only once.
-    package static let temporary = [Self.alerts, Self.each]
+    private static let temporary = [Self.alerts, Self.each]
 
     /// The key component that marks the job of a `renumbered` command.
     ///

@@ -11,9 +11,9 @@ import socket
 import time
 from typing import Literal, Mapping, Sequence, overload
 
-from ._errors import Conflict, Error, NotFound, OutcomeUnknown
+from ._errors import Conflict, Error, NotFound, OutcomeUnknown, as_connection_error
 from ._lock import Lock
-from ._transport import RETRY_DELAY, TRANSIENT, Document, call, find_socket, target
+from ._transport import RETRY_DELAY, TRANSIENT, Document, call, connect_by_key, find_socket, target
 from ._watch import Change, Entry, State, Stream, Watch, entry_of, leaders
 
 #: The time for which the agent holds one request that waits for a task.
@@ -45,20 +45,12 @@ class Location:
 class Process(Location):
     """The process of a job that is ready."""
 
-    #: Where this host accepts connections for the job: `(ip, port)` for its `port`, or the path for
-    #: its `socket`. `None` if the job has neither, or this host is a witness.
-    endpoint: tuple[str, int] | str | None = None
+    key: str
+    _client: Client = dataclasses.field(repr=False, compare=False)
 
     def connect(self, timeout: float | None = None) -> socket.socket:
-        """Connects to `endpoint`. Raises `ValueError` if there is none, and otherwise `OSError`."""
-        if self.endpoint is None:
-            raise ValueError("the job has no 'port' or 'socket' on this host")
-        if isinstance(self.endpoint, tuple):
-            return socket.create_connection(self.endpoint, timeout)
-        with socket.socket(socket.AF_UNIX) as connection:
-            connection.settimeout(timeout)
-            connection.connect(self.endpoint)
-            return connection.dup()
+        """Connects to the key, as `Client.connect` does. It may have a later process by now."""
+        return self._client.connect(self.key, timeout)
 
 
 class Client:
@@ -91,18 +83,34 @@ class Client:
     def run(self, key: str, spec: Mapping[str, object], timeout: float = 30) -> Process:
         """Returns the process of a key once it is ready, and starts it from `spec` if there is none.
 
-        `spec` has the fields of a job in a jobs file, such as `{"command": ["worker"], "port": 8007}`.
-        All callers on all hosts get the same process, which keeps the definition that started it.
-        Raises `InvalidRequest` with the name of an invalid field, and `NotReady` if the job has
-        ended or `timeout` is over. It needs the rights of `holdfast run`.
+        `spec` has the fields of a job in a jobs file, such as `{"command": ["worker"], "port": {}}`, and
+        `restart` defaults to `on-failure`. All callers on all hosts get the same process, which keeps
+        the definition that started it. A job that has ended is forgotten after a day.
+
+        Raises `InvalidRequest` with the name of an invalid field, `Conflict` if the job is stopped or has
+        reached its restart limit, and `NotReady` if the run that this call started has ended or
+        `timeout` is over. It needs the rights of `holdfast run`.
         """
         request = target("keys", key, "run", wait=f"{timeout:.3f}", require_ready=1)
         job = call(self.socket, "POST", request, timeout + self.timeout, dict(spec))
-        endpoint = job.get("endpoint")
-        if endpoint and not endpoint.startswith("/"):
-            host, _, port = endpoint.rpartition(":")
-            endpoint = (host.strip("[]"), int(port))
-        return Process(job["host"], job["pid"], job["token"], endpoint)
+        return Process(job["host"], job["pid"], job["token"], key, self)
+
+    def connect(self, key: str, timeout: float | None = None) -> socket.socket:
+        """Connects to the `port` or `socket` of a job on any host, and starts it if it is on demand.
+
+        A stored template starts its key. The call waits up to the `timeout` of the job's port.
+        `timeout` limits that wait too, and becomes the timeout of the socket. The connection never
+        leads to the process of another key, and an interruption looks like its end.
+
+        Raises `NotFound`, `PermissionDenied` without a grant, `Conflict` if the job is stopped,
+        `NotReady` if it has failed to start or is not ready in time, and `Unavailable` if there is no
+        quorum or the template is full. Nothing was sent to the job then. Each of these errors is also a
+        `ConnectionError`, like that of any other socket.
+        """
+        try:
+            return connect_by_key(self.socket, key, timeout)
+        except Error as error:
+            raise as_connection_error(type(error))(str(error)) from error.__cause__
 
     def stop(self, key: str, timeout: float = 30) -> bool:
         """Stops a job, and returns whether it has exited within `timeout`. Raises `NotFound`."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 from typing import Any
 
 
@@ -42,7 +43,7 @@ class Busy(Error):
 
 
 class NotReady(Error):
-    """The job of a `run` has ended, or was not ready in time. It remains defined, and may still start."""
+    """The job of a `run` or `connect` has ended, or was not ready in time. It may still start."""
 
 
 class LockLost(Error):
@@ -71,3 +72,9 @@ def from_document(document: dict[str, Any], status: int | None = None) -> Error:
     if kind is Conflict and document.get("exit") == _TEMPORARY_EXIT_STATUS:
         kind = Busy
     return kind(f"{document.get('error')}: {document.get('cause')} (hint: {document.get('hint')})")
+
+
+@functools.cache
+def as_connection_error(kind: type[Error]) -> type[Error]:
+    """Returns a subclass of an error that code for sockets also catches."""
+    return type(kind.__name__, (kind, ConnectionError), {"__module__": kind.__module__})

@@ -11,7 +11,7 @@ import time
 import urllib.parse
 from typing import Any, Callable, Iterator
 
-from ._errors import OutcomeUnknown, Unavailable, Unreachable, from_document
+from ._errors import InvalidRequest, NotReady, OutcomeUnknown, Unavailable, Unreachable, from_document
 
 Document = dict[str, Any]
 
@@ -45,6 +45,45 @@ def target(*segments: str, **query: object) -> str:
     present = {name: value for name, value in query.items() if value is not None}
     parameters = urllib.parse.urlencode(present, quote_via=urllib.parse.quote)
     return f"/v1/{path}?{parameters}" if parameters else f"/v1/{path}"
+
+
+def _dial(connection: socket.socket, path: str, is_canceled: Callable[[], bool]) -> None:
+    deadline = time.monotonic() + (connection.gettimeout() or 0)
+    while True:
+        try:
+            return connection.connect(path)
+        except BlockingIOError:
+            # A socket with a timeout does not wait for room in the agent's backlog.
+            if is_canceled() or time.monotonic() >= deadline:
+                raise
+            time.sleep(0.01)
+
+
+def connect_by_key(api_path: str, key: str, timeout: float | None) -> socket.socket:
+    """Returns a connection to a job through the shared socket, which is beside the API's."""
+    if any(character < " " or "\ud800" <= character <= "\udfff" for character in key):
+        raise InvalidRequest("cannot connect: the key is invalid (hint: use no control characters)")
+    path = api_path.removesuffix(".sock") + ".d/.any"
+    with socket.socket(socket.AF_UNIX) as connection:
+        connection.settimeout(timeout)
+        try:
+            _dial(connection, path, lambda: False)
+            connection.sendall(key.encode() + b"\traw\n", socket.MSG_NOSIGNAL)
+            # The job's first bytes follow the reply, and must stay in the socket.
+            reply = connection.recv(1)
+            if reply == b"\n":
+                return connection.dup()
+            while not reply.endswith(b"\n") and (data := connection.recv(4096)):
+                reply += data
+            refusal = json.loads(reply)
+        except socket.timeout:
+            raise NotReady(f"cannot reach '{key}': it has not accepted the connection in time") from None
+        except (OSError, ValueError) as error:
+            cause = error if isinstance(error, OSError) else "it closed the connection"
+            raise Unreachable(
+                f"cannot reach the agent at {path}: {cause} (hint: start Holdfast, or set HOLDFAST_SOCKET)"
+            ) from error
+    raise from_document(refusal["error"], refusal["status"])
 
 
 class Exchange:
@@ -116,17 +155,7 @@ class Exchange:
         self._socket.close()
 
     def _connect(self) -> None:
-        timeout = self._socket.gettimeout()
-        deadline = time.monotonic() + (timeout or 0)
-        while True:
-            try:
-                self._socket.connect(self._path)
-                break
-            except BlockingIOError:
-                # A socket with a timeout does not wait for room in the agent's backlog.
-                if self._is_interrupted or time.monotonic() >= deadline:
-                    raise
-                time.sleep(0.01)
+        _dial(self._socket, self._path, lambda: self._is_interrupted)
         # An earlier interruption had no connection to end.
         if self._is_interrupted:
             self.interrupt()

@@ -29,6 +29,7 @@ extension ClusterCache {
     package func alert(
         of key: Key, _ record: KeyRecord, at time: WallTime, afterFailures count: UInt32 = 1
     ) -> KeyAlert? {
+        if record.isTemplate { return self.alert(ofTemplate: key) }
         guard record.job?.spec.queue != nil else {
             var alert = record.alert(at: time, afterFailures: count)
             if alert?.kind == .waiting,
@@ -57,6 +58,11 @@ extension ClusterCache {
         of key: Key, _ record: KeyRecord, _ candidates: [PlacementOrder.Candidate]?,
         at now: EventTime
     ) -> KeyAlert? {
+        if record.isTemplate, self.templateKeys[key]?.unheld.isEmpty == false,
+            let spec = record.job?.spec, self.fitsNowhere(spec, candidates)
+        {
+            return KeyAlert(.failed, token: 0, host: nil, self.noHostReason(spec.placement))
+        }
         guard let job = record.job, job.spec.hasOwnProcess, record.task == nil, record.holder == nil
         else { return nil }
         guard job.isWanted else {

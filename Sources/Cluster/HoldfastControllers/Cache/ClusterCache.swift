@@ -28,8 +28,14 @@ package struct ClusterCache: Sendable {
     package private(set) var calendars = SortedMap<Key, TickCalendar>()
     /// The keys of the jobs that receive a host number from a sequence.
     package private(set) var numberedKeys: Set<Key> = []
-    /// The published port of each job that has one.
+    /// The published port of each job that has a listener.
     package private(set) var ports: [Key: PublishedPort] = [:]
+    /// The jobs that reserve each port number and socket name, of which a race can leave several.
+    package private(set) var portOwners: [ByteEqualString: [Key]] = [:]
+    /// The encoded size of `ports`.
+    package private(set) var portListBytes = 0
+    /// The keys of each stored template that has any, even if the template was deleted.
+    package private(set) var templateKeys: [Key: TemplateKeyIndex] = [:]
     /// The floating addresses of each job that has any.
     package private(set) var addresses: [Key: [IPPrefix]] = [:]
     /// The keys that are declared as queues.
@@ -60,6 +66,8 @@ package struct ClusterCache: Sendable {
         self.configuration.map { $0.voter(self.host) != nil } ?? true && self.health.isCacheComplete
     }
 
+    package var isVoter: Bool { self.configuration?.voter(self.host) != nil }
+
     /// Returns whether this host is the first live voter, which does the cluster-wide work.
     ///
     /// This is a best-effort leader election. Two hosts can both get `true` for a while.
@@ -79,6 +87,7 @@ package struct ClusterCache: Sendable {
             let cached = self.keys.updateValue(now, forKey: key)
             if cached == nil { self.keyOrder.add(key) }
             self.index.update(key, from: cached?.record, to: now.record)
+            self.updateTemplateKeys(key, from: cached?.record, to: now.record)
             // A new status text must not restart the time for which a run has been ready.
             if let cached, cached.record.hasSameRunState(as: now.record) {
                 self.keys[key] = Learner.Chosen(
@@ -89,7 +98,7 @@ package struct ClusterCache: Sendable {
             // Most changes leave the specification alone, and then share it with the cached record.
             guard cached?.record.job != now.record.job else { return }
             let spec = now.record.job?.spec
-            self.ports[key] = spec.flatMap { PublishedPort(of: $0) }
+            self.publish(spec.flatMap { PublishedPort(of: $0) }, of: key)
             self.addresses[key] =
                 spec?.placement.addresses.isEmpty == false ? spec?.placement.addresses : nil
             if spec?.number == nil {
@@ -112,6 +121,38 @@ package struct ClusterCache: Sendable {
             // because its time to live keeps running (C5).
             self.entries[entry] = Learner.Chosen(
                 record: now.record, ballot: now.ballot, learnedAt: cached.learnedAt)
+        }
+    }
+
+    private mutating func updateTemplateKeys(_ key: Key, from old: KeyRecord?, to new: KeyRecord?) {
+        guard old?.isTemplateKey == true || new?.isTemplateKey == true, let name = key.template
+        else { return }
+        for case (let record?, let change) in [(old, -1), (new, 1)] where record.isTemplateKey {
+            self.templateKeys[name, default: TemplateKeyIndex()].add(key, record, change)
+        }
+        if self.templateKeys[name] == TemplateKeyIndex() { self.templateKeys[name] = nil }
+    }
+
+    private mutating func publish(_ new: PublishedPort?, of key: Key) {
+        let old = self.ports[key]
+        guard old != new else { return }
+        self.ports[key] = new
+        self.portListBytes += (new?.listBytes(for: key) ?? 0) - (old?.listBytes(for: key) ?? 0)
+        for name in (old?.port.reservedNames ?? []).map({ ByteEqualString($0) }) {
+            self.portOwners[name]?.removeAll { $0 == key }
+            if self.portOwners[name]?.isEmpty == true { self.portOwners[name] = nil }
+        }
+        for name in new?.port.reservedNames ?? [] {
+            self.portOwners[ByteEqualString(name), default: []].append(key)
+        }
+    }
+
+    /// Returns another member whose last known version precedes `release`.
+    package func host(earlierThan release: String) -> HostName? {
+        self.hosts.first { host in
+            host != self.host
+                && self.sessions[host].map { !Version.isAtLeast($0.record.release, release) }
+                    == true
         }
     }
 
@@ -164,7 +205,9 @@ package struct ClusterCache: Sendable {
             } else if let key = register.jobKey {
                 if self.keys[key]?.record.isEmpty == true { self.keyTombstoneCount -= 1 }
                 self.index.update(key, from: self.keys[key]?.record, to: nil)
-                (self.keys[key], self.ports[key], self.addresses[key]) = (nil, nil, nil)
+                self.updateTemplateKeys(key, from: self.keys[key]?.record, to: nil)
+                self.publish(nil, of: key)
+                (self.keys[key], self.addresses[key]) = (nil, nil)
                 self.queueKeys.remove(key)
                 self.numberedKeys.remove(key)
                 self.collectedCount += 1

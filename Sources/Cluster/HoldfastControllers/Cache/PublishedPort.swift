@@ -1,3 +1,4 @@
+package import HoldfastCore
 package import HoldfastRecords
 
 /// The part of a job definition that every host needs in order to listen on the job's port.
@@ -21,10 +22,26 @@ package struct PublishedPort: Equatable, Sendable {
 
 extension PublishedPort {
     package init?(of spec: JobSpec) {
-        guard let port = spec.port else { return nil }
+        guard let port = spec.port, port.hasListener else { return nil }
         self.port = port
         guard self.isSocket else { return }
         self.port.group = port.group ?? spec.group
         self.user = spec.user
+    }
+
+    /// Returns the size that the port adds to the list of ports.
+    package func listBytes(for key: Key) -> Int {
+        var writer = ByteWriter()
+        writer.write(self, of: key)
+        return writer.bytes.count
+    }
+}
+
+extension ByteWriter {
+    /// Writes one item of the list of ports that non-voters receive.
+    package mutating func write(_ published: PublishedPort, of key: Key) {
+        self.write(key.text)
+        self.write(published.port)
+        self.write(published.user ?? "")
     }
 }

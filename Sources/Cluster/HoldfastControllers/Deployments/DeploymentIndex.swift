@@ -56,7 +56,7 @@ package struct DeploymentIndex: Sendable {
 
 extension KeyRecord {
     fileprivate var isPoolMember: Bool {
-        self.job != nil && self.task == nil || self.awaitsCreation
+        self.job != nil && self.task == nil && !self.isTemplateKey || self.awaitsCreation
     }
 
     fileprivate var isUnconfirmed: Bool { self.job?.revision?.lineage.isConfirmed == false }

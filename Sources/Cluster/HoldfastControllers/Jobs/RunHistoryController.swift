@@ -63,7 +63,7 @@ struct RunHistoryController: Controller {
         let trimmed = (before.schedule?.outcomes ?? []).prefix {
             !kept.contains(where: $0.hasSameStart)
         }
-        guard now.task == nil,
+        guard now.task == nil, !now.isTemplateKey, !before.isTemplateKey,
             outcome != nil || !trimmed.isEmpty || before.job != nil && now.job == nil
         else {
             return false

@@ -86,6 +86,13 @@ extension Node {
 
     /// Stops a local service that must leave, and records how its move or this host's drain proceeds.
     mutating func handOverIfNeeded(_ key: Key, _ record: KeyRecord) {
+        if record.isTemplateKey {
+            // C38: the key is forgotten, and its next caller starts it elsewhere.
+            guard self.isDrained || self.session.isEvacuating, self.runs.isRunning(key),
+                !self.alternatives(for: record).isEmpty
+            else { return }
+            return self.runs.handOver(key, &self.outbox)
+        }
         if self.session.isEvacuating, record.isMovable, self.mayLaunch, self.runs.isRunning(key),
             self.healthyAlternatives.contains(where: record.fits),
             self.checkDependencies(of: key, record, retry: .reconcile(key))?.isEmpty == true

@@ -225,6 +225,8 @@ extension Node {
     private func needsClaim(_ record: KeyRecord) -> Bool {
         guard record.shouldRun, let placement = record.job?.spec.placement else { return false }
         guard record.holder != nil else { return true }
+        // C38: after a loss, only a caller starts the key of a template.
+        guard !record.isTemplateKey else { return false }
         // C17: the loss is recorded even if the next run must wait for a dependency.
         guard record.job?.spec.dependencies.isEmpty == true else { return false }
         // C12: of two concurrent claims, the second would skip the backoff that the first has set.
@@ -340,7 +342,32 @@ extension Node {
         {
             record = found
         }
-        let spec = record.flatMap { self.launchSpec(for: $0) }
+        // mutant c38TemplateIsReadAfterClaim: false
+        let needsTemplate = record?.isTemplateKey == true && record?.holder?.nonce == nonce
+        if needsTemplate, let template = key.template, self.runs.claim(of: key) == nonce {
+            // C38: the voter may have copied the template before it was stopped or changed.
+            return self.read(
+                .key(template), for: .readTemplate(of: key, nonce), within: .seconds(2))
+        }
+        self.launch(key, nonce, record, as: record.flatMap { self.launchSpec(for: $0) })
+    }
+
+    mutating func didReadTemplate(of key: Key, _ nonce: Nonce, _ outcome: RegisterChangeOutcome) {
+        let record = self.learner.keys[key]?.record
+        var spec: JobSpec?
+        if case .chosen(let accepted) = outcome,
+            case .present(let template) = self.learner.keyRecord(accepted), let record,
+            record.shouldRun, let copy = record.job?.spec, template.starts(copy)
+        {
+            spec = self.launchSpec(for: record)
+        }
+        self.launch(key, nonce, record, as: spec)
+    }
+
+    /// Ends a claim, and launches `spec` if `record` shows that the claim has succeeded.
+    private mutating func launch(
+        _ key: Key, _ nonce: Nonce, _ record: KeyRecord?, as spec: JobSpec?
+    ) {
         let outputs = self.runs.didClaim(key, nonce, record, launching: spec, &self.outbox)
         if let run = self.runs[key], run.nonce == nonce, run.phase == .launching {
             let isOurs =
@@ -388,6 +415,12 @@ extension Node {
     }
 
     // MARK: Runs
+
+    mutating func stopIdleRun(_ key: Key, _ token: Token) {
+        guard self.runs[key]?.token == token, self.runs.isRunning(key) else { return }
+        self.runs.stopAsIdle(key, &self.outbox)
+        self.reconcile(key)
+    }
 
     /// Routes the outputs of `Runs` to the other components.
     mutating func route(_ outputs: [Runs.Output]) {

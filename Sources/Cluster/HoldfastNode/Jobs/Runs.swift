@@ -31,6 +31,9 @@ package struct Runs: Hashable, Sendable {
     /// The runs that the guard reported as stopping during the same time.
     private var earlyStops: Set<RunID> = []
 
+    /// The keys whose runs were stopping when they were adopted, which no record may show yet.
+    private(set) var adoptedWhileStopping: Set<Key> = []
+
     package init() {}
 
     // MARK: Queries
@@ -105,7 +108,7 @@ package struct Runs: Hashable, Sendable {
     mutating func removeAll() {
         self.runs = [:]
         self.revocations = [:]
-        (self.earlyStatuses, self.earlyStops) = ([:], [])
+        (self.earlyStatuses, self.earlyStops, self.adoptedWhileStopping) = ([:], [], [])
         self.claims = [:]
     }
 
@@ -118,6 +121,7 @@ package struct Runs: Hashable, Sendable {
                 token: run.name.token, nonce: nil, phase: .running(processID: run.processID),
                 isReadyAtLaunch: run.isReady, reportedStatus: self.earlyStatuses[run.name],
                 isStopping: self.earlyStops.contains(run.name), dependencies: nil)
+            if self.earlyStops.contains(run.name) { self.adoptedWhileStopping.insert(key) }
             outputs.append(.adopted(key))
         }
         (self.earlyStatuses, self.earlyStops) = ([:], [])
@@ -228,6 +232,8 @@ package struct Runs: Hashable, Sendable {
 
     /// Stops a run so that another host can claim its key (C9).
     mutating func handOver(_ key: Key, _ outbox: inout Outbox) { self.stop(key, .moving, &outbox) }
+
+    mutating func stopAsIdle(_ key: Key, _ outbox: inout Outbox) { self.stop(key, .idle, &outbox) }
 
     /// Stops a run that has exceeded its timeout.
     mutating func stopForTimeout(_ key: Key, _ host: HostName, _ outbox: inout Outbox) {
@@ -348,6 +354,7 @@ package struct Runs: Hashable, Sendable {
             return []
         }
         self.runs[key] = nil
+        self.adoptedWhileStopping.remove(key)
         outbox.add(.sendToGuard(.acknowledge(RunID(key: key.text, token: token))))
         return [.reconcile(key)]
     }

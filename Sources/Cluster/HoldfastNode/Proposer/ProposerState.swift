@@ -69,6 +69,8 @@ package enum RegisterChangeOutcome: Hashable, Sendable {
 enum ProposalOrigin: Equatable, Sendable {
     case request(RequestID, Key)
     case claim(Key, Nonce)
+    /// The read of a key's stored template, which follows the claim with this nonce (C38).
+    case readTemplate(of: Key, Nonce)
     case started(Key)
     case free(Key, Token)
     case reap(Key)

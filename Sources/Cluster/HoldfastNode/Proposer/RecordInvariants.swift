@@ -50,6 +50,9 @@ extension KeyRecord {
         case .lock(let change): return self.lockViolation(after: change, of: old)
         case .schedule(.decideTicks(let plan, _, _, _)):
             if let violation = self.tickViolation(after: plan, of: old) { return violation }
+        case .automatic(.forget, _, _):
+            return InvariantViolation(
+                unless: !old.awaitsUser, "C23: only a user deletes a job that a user has stopped")
         case .automatic:
             return InvariantViolation(
                 unless: old.job?.isStoppedByUser == false,

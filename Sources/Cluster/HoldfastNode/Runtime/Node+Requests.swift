@@ -115,6 +115,7 @@ extension Node {
         case .request(let id, let key):
             self.outbox.add(.respond(id, self.response(to: outcome, of: key)))
         case .claim(let key, let nonce): self.didClaim(key, nonce, outcome)
+        case .readTemplate(let key, let nonce): self.didReadTemplate(of: key, nonce, outcome)
         case .free(let key, let token): self.didFree(key, token, outcome)
         case .readSession, .openSession, .writeBackSession, .releaseSession:
             self.handleSessionOutcome(origin, outcome)
@@ -230,6 +231,7 @@ extension RequestedJobChange {
         case .removeRevision(let number): .remove(request: nonce, revision: number)
         case .start: .start(request: nonce, at: now)
         case .stop: .stop(request: nonce)
+        case .stopTemplateKey(let spec): .stopTemplateKey(spec, request: nonce)
         case .restart: .restart(request: nonce, at: now)
         case .automatic(let change): .automatic(change, request: nonce, at: now)
         case .move(let host): .requestMove(to: host, request: nonce)

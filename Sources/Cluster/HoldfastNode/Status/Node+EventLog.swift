@@ -12,6 +12,11 @@ extension Node {
             if now.lastOutcome?.termination == .lost { self.emitEndEvent(key, before, now) }
             return
         }
+        // So would those of a template's keys. The commands of users have audit records.
+        if now.isTemplateKey || !now.isInUse && before?.isTemplateKey == true {
+            if now.isFailedTemplateKey { self.emitEndEvent(key, before, now) }
+            return
+        }
         self.emitDefinitionEvents(key, before, now)
         self.emitLockEvents(key, before?.lock, now.lock)
         self.emitEndEvent(key, before, now)

@@ -66,6 +66,8 @@ package struct NodeHealth: Sendable {
     ///
     /// They are set only while this host is fenced.
     package var endedRuns: Set<Key> = []
+    /// The keys of the local runs that an earlier agent had begun to stop.
+    package var stoppingRuns: Set<Key> = []
     /// The locks that local processes hold.
     ///
     /// They are set only while this host is fenced, or on request.
@@ -92,6 +94,7 @@ extension Node {
             openSession: self.localSessionID)
         health.isMajorityActive = self.isMajorityActive
         health.isCacheComplete = self.isCacheComplete
+        health.stoppingRuns = self.runs.adoptedWhileStopping
         if self.isDrained { health.refusesLocks = self.refusesLocks }
         health.longestRoundTrip = self.longestRoundTrip
         health.knowsPeerLiveness = self.knowsPeerLiveness

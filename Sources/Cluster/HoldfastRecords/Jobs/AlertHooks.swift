@@ -63,7 +63,7 @@ package struct KeyAlert: Hashable, Sendable {
     package var failedToStart = false
 
     /// Returns this alert with the facts about the end of its run.
-    fileprivate func about(_ termination: RunOutcome.Termination, _ details: RunDetails) -> Self {
+    package func about(_ termination: RunOutcome.Termination, _ details: RunDetails) -> Self {
         var alert = self
         alert.launchFailure = details.launchFailure
         switch termination {

@@ -11,13 +11,16 @@ package struct JobPort: Hashable, Sendable {
         ///
         /// Every host offers a socket with the same name.
         case socket(ByteEqualString)
+
+        /// A port that is assigned to each run, and that clients reach only by the job's key (C39).
+        package static let byKey = Self.port(0, to: nil)
     }
 
     /// A TCP port that every host proxies to the job.
     package struct TCP: Hashable, Sendable {
         /// The name in `extra_ports`, or "" for the job's `port`.
         package var name: String
-        /// The port at which every host accepts clients.
+        /// The port at which every host accepts clients, or 0 if none does.
         package var listen: UInt16
         /// The port on which the job listens, or `nil` if one is assigned to each run.
         package var target: UInt16?
@@ -79,6 +82,9 @@ package struct JobPort: Hashable, Sendable {
 
     package init(_ endpoint: Endpoint) { self.endpoint = endpoint }
 
+    /// Whether every host listens for the job at an address of its own.
+    package var hasListener: Bool { self.endpoint != .byKey }
+
     /// The endpoint if it is a TCP port, followed by `extraPorts`.
     package var tcpPorts: [TCP] {
         guard case .port(let listen, let target) = self.endpoint else { return self.extraPorts }
@@ -88,6 +94,7 @@ package struct JobPort: Hashable, Sendable {
 
     /// The socket name and the port numbers that no other job can use, including fixed targets.
     package var reservedNames: [String] {
+        guard self.hasListener else { return [] }
         let numbers = self.tcpPorts.flatMap { [$0.listen, $0.target] }.compactMap { $0 }
         guard case .socket = self.endpoint else { return numbers.map { "\($0)" } }
         return [self.name] + numbers.map { "\($0)" }
@@ -96,6 +103,7 @@ package struct JobPort: Hashable, Sendable {
     /// The port number or the socket's file name, which must be unique among all jobs.
     package var name: String {
         switch self.endpoint {
+        case .byKey: "by key"
         case .port(let port, _): "\(port)"
         case .socket(let path):
             String(decoding: Array(path.text.utf8).split(separator: 0x2F).last ?? [], as: UTF8.self)
@@ -110,12 +118,18 @@ package struct JobPort: Hashable, Sendable {
         .init(4, \.group, .text()),
         .init(5, \.idleTimeout, .duration),
         .init(6, \.extraPorts, .list(of: .extraPort, limit: JobPort.extraPortLimit), default: []),
+        .init(
+            7, .bool, default: true, get: { $0.hasListener },
+            set: { if !$1 { $0.endpoint = .byKey } }),
     ]
 }
 
 extension ByteWriter {
     package mutating func write(_ port: JobPort) {
         switch port.endpoint {
+        case .byKey:
+            self.write(UInt16(0))
+            self.write("")
         case .port(let number, let target):
             self.write(number)
             self.write(target ?? 0)

@@ -10,6 +10,8 @@ extension Limits {
     package static let dependencyCount = 64
     /// The maximum of `alert_after`, which the default history of a schedule covers.
     package static let alertFailureCount: UInt32 = 20
+    /// The maximum of `max_instances`.
+    package static let instanceCount: UInt32 = 100_000
 }
 
 extension JobSpec {
@@ -27,6 +29,8 @@ extension JobSpec {
             ("an explicit 'overlap: skip'", self.schedule?.acceptsSkips == true),
             ("an explicit 'missed: none'", self.schedule?.acceptsMisses == true),
             ("'alert_after'", self.alertHooks.failureCount > 1),
+            ("'max_instances'", self.maxInstances != nil),
+            ("a 'port' without 'listen'", self.port?.hasListener == false),
             ("a list of hosts", self.placement.requiredHosts.count > 1),
         ]
         return settings.first(where: \.1).map { ($0.0, "1.0.0-rc3") }
@@ -118,6 +122,10 @@ extension JobSpec {
         .init(
             48, .integer(in: 1...Limits.alertFailureCount), default: 1,
             get: { $0.alertHooks.failureCount }, set: { $0.alertHooks.failureCount = $1 }),
+        .init(
+            49, .integer(in: 1...Limits.instanceCount), get: { $0.maxInstances },
+            set: { $0.maxInstances = $1 }),
+        .init(50, .integer(), get: { $0.templateGeneration }, set: { $0.templateGeneration = $1 }),
     ]
 }
 

@@ -43,6 +43,10 @@ package struct JobSpec: Hashable, Sendable {
     @Indirect package var queue: QueuePolicy?
     /// The task attempt, if this specification runs in a queue's slot.
     @Indirect package var task: TaskAttempt?
+    /// The maximum number of keys, if this specification is a stored template (C38).
+    package var maxInstances: UInt32?
+    /// The generation of the stored template from which this specification was copied.
+    package var templateGeneration: UInt64?
     /// A one-line summary of the job for operators.
     @ByteEqual package var summary: String?
     /// The exit codes that count as success, sorted and without duplicates.
@@ -83,8 +87,10 @@ package struct JobSpec: Hashable, Sendable {
 
     /// Whether `command` runs under the specification's own key.
     ///
-    /// It does not for a queue or the cluster alerts.
-    package var hasOwnProcess: Bool { self.queue == nil && !self.isClusterAlerts }
+    /// It does not for a queue, a stored template or the cluster alerts.
+    package var hasOwnProcess: Bool {
+        self.queue == nil && self.maxInstances == nil && !self.isClusterAlerts
+    }
 
     package init(
         command: [String], environment: [EnvironmentVariable] = [], directory: String? = nil,

@@ -15,22 +15,33 @@ package enum AutomaticJobChange: Hashable, Sendable {
     /// Restarts a job whose host number has changed.
     case restart
     /// Stops the run with this token, because its port has had no connection for `idle_timeout`.
+    ///
+    /// Only hosts of 1.0.0-rc2 propose it.
     case stopIdle(Token)
+    /// Deletes an ended job from `run`, or ends a template's key, unless it has run since this token.
+    case forget(Token)
 
     /// Returns whether this change would modify `record`.
     package func affects(_ record: KeyRecord) -> Bool {
         guard let job = record.job else { return false }
+        if case .forget(let token) = self {
+            return record.token == token && job.isTransient && !record.awaitsUser
+                && (record.isTemplateKey || record.holder == nil && !record.shouldRun)
+        }
+        guard !record.isTemplateKey else { return false }
         // mutant c23StoppedJobStaysStopped: true
         guard !job.isStoppedByUser else { return false }
         let isOnDemand = job.spec.start == .onDemand
         // Only an explicit start releases a held job (R8).
-        let isStartable = isOnDemand && !record.shouldRun && record.idleReason != .held
+        let isStartable =
+            isOnDemand && (!record.shouldRun || record.isGoingIdle) && record.idleReason != .held
         return switch self {
         case .startForDependent: isOnDemand && !job.isWanted
         case .startForConnection: isStartable && record.idleReason != .gaveUp
         case .startForLookup: isStartable
         case .restart: job.isWanted && record.idleReason != .held && !record.runsMigration()
         case .stopIdle(let token): isOnDemand && job.isWanted && record.token == token
+        case .forget: false
         }
     }
 }
@@ -45,6 +56,9 @@ extension ByteWriter {
         case .stopIdle(let token):
             self.write(UInt8(5))
             self.write(token)
+        case .forget(let token):
+            self.write(UInt8(6))
+            self.write(token)
         }
     }
 }
@@ -57,6 +71,7 @@ extension ByteReader {
         case 3: return .startForLookup
         case 4: return .restart
         case 5: return .stopIdle(try self.counter())
+        case 6: return .forget(try self.counter())
         default: throw .unknown
         }
     }

@@ -21,6 +21,7 @@ extension KeyRecord {
             self.updateMoveAfterRun()
             self.addLastRunToTotals(of: holder)
             self.updateMarkAfterRun(of: holder, hasUntriedHost: report.hasUntriedHost)
+            self.settleTemplateKey(after: holder)
         }
         let wasComplete = self.isComplete
         self.holder = nil
@@ -67,8 +68,11 @@ extension KeyRecord {
                 // A later `start` begins on another host.
                 self.hostFailures.avoidLatest()
             }
-        case .stopped, .moved, .idle:
+        case .stopped, .moved:
             self.delay = .zero
+        case .idle:
+            self.delay = .zero
+            if job.isWanted, job.spec.start == .onDemand { self.job?.isWanted = false }
         case .fenced, .hostShutdown:
             self.handleInterruption(job)
         }
@@ -90,6 +94,7 @@ extension KeyRecord {
             self.updateMoveAfterRun()
             self.addLastRunToTotals(of: holder)
             self.updateMarkAfterRun(of: holder, hasUntriedHost: false)
+            self.settleTemplateKey(after: holder)
         }
         self.holder = nil
         let duration = Duration.milliseconds(max(0, now.milliseconds - holder.since.milliseconds))

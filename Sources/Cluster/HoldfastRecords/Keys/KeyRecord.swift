@@ -138,9 +138,11 @@ package struct KeyRecord: StoredRecord, Hashable, Sendable {
 
     /// Whether the job counts toward its host's load, for placement and for `holdfast balance`.
     ///
-    /// Ticks, tasks and attached runs do not, because they are short.
+    /// Ticks, tasks, attached runs and the keys of a stored template do not, because they are short.
     package var countsAsLoad: Bool {
-        guard self.shouldRun, let spec = self.job?.spec else { return false }
+        guard self.shouldRun, let spec = self.job?.spec, spec.templateGeneration == nil else {
+            return false
+        }
         return spec.schedule == nil && spec.task == nil && spec.plan.attachSecret == nil
     }
 

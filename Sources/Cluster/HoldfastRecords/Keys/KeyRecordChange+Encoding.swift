@@ -16,6 +16,7 @@ extension ByteWriter {
             self.writeHeader(4, request)
             self.write(now)
         case .stop(let request): self.writeHeader(5, request)
+        case .stopTemplateKey(let spec, let request): self.writeHeader(17, spec, request)
         case .restart(let request, let now):
             self.writeHeader(6, request)
             self.write(now)
@@ -95,6 +96,7 @@ extension ByteReader {
         case 3: return .remove(request: nonce, revision: try self.bool() ? try self.counter() : nil)
         case 4: return .start(request: nonce, at: try self.wallTime())
         case 5: return .stop(request: nonce)
+        case 17: return .stopTemplateKey(try self.jobSpec(), request: nonce)
         case 6: return .restart(request: nonce, at: try self.wallTime())
         case 7:
             return .claim(

@@ -11,7 +11,8 @@ package enum KeyRecordChange: Hashable, Sendable {
     indirect case deploy(DeploymentStep, at: WallTime)
     /// Defines and starts a job for `holdfast run`.
     ///
-    /// The change is rejected if the key is already running.
+    /// The change is rejected if the key is already running, or waits for a user's `start` (C23). A
+    /// declared job keeps its definition. The copy of a stored template starts that key (C38).
     case run(JobSpec, request: Nonce)
     /// Deletes the job, unless a revision is named and the job has another one (C25).
     ///
@@ -25,6 +26,8 @@ package enum KeyRecordChange: Hashable, Sendable {
     case automatic(AutomaticJobChange, request: Nonce, at: WallTime)
     /// Stops the job until a user starts or restarts it.
     case stop(request: Nonce)
+    /// Acts like `stop`, but first gives an absent key this copy of its template (C38).
+    case stopTemplateKey(JobSpec, request: Nonce)
     /// Stops the current run and starts a new one without delay.
     ///
     /// If the job is not running, this acts like `start`.
@@ -145,6 +148,7 @@ package enum KeyRecordChange: Hashable, Sendable {
         case .declare where next.mark?.isPending == true,
             .schedule(.declare) where next.mark?.isPending == true,
             .run where next.mark?.isPending == true && next.job?.isTransient != false,
+            .stopTemplateKey where next.mark?.isPending == true && next.job == nil,
             .restart where next.mark?.isInProgress == true:
             return .keep(.deploying)
         case .declare(let spec, let request):
@@ -155,26 +159,23 @@ package enum KeyRecordChange: Hashable, Sendable {
         case .run(let spec, let request):
             guard next.removeAbandonedLock(isClosed) else { return .keep(.locked) }
             if let task = spec.task { return next.assigning(task, spec, request, counter: counter) }
-            // A queue neither replaces an existing job nor is replaced by one.
-            if let job = next.job, !spec.hasOwnProcess || !job.spec.hasOwnProcess {
-                return .keep(.declared)
+            return Self.run(spec, request, counter: counter, &next)
+        case .start where next.isTemplateKey && next.holder != nil && next.shouldRun:
+            return .keep(.already)
+        case .start(let request, _) where next.isTemplateKey,
+            .restart(let request, _) where next.isTemplateKey,
+            .remove(let request, nil) where next.isTemplateKey:
+            // C38: only a caller starts the next run, with the definition that is current then.
+            next.retireTemplateKey()
+            next.lastRequest = request
+            return .write(next)
+        case .stopTemplateKey(let spec, let request):
+            guard next.removeAbandonedLock(isClosed) else { return .keep(.locked) }
+            if next.job == nil {
+                _ = Self.declare(spec, request, isTransient: true, counter: counter, &next)
             }
-            if next.shouldRun, next.holder != nil { return .keep(.running) }
-            // C14: a second sender of an alert, or a repeated request, must not run it again.
-            if let job = next.job, AlertJobRules.isSameMessage(spec, job.spec) {
-                return .keep(.already)
-            }
-            if next.shouldRun, next.delay == .zero, next.job?.isTransient == true,
-                next.job?.spec == spec
-            {
-                return .keep(.already)
-            }
-            // `holdfast run` must not replace a job from a jobs file, because its schedule would be
-            // lost.
-            if let job = next.job, !job.isTransient {
-                return .keep(next.shouldRun ? .already : .declared)
-            }
-            return Self.declare(spec, request, isTransient: true, counter: counter, &next)
+            return Self.stop(request: request)
+                .evaluate(on: next, counter: counter, isClosed: isClosed)
         case .remove(let request, let revision):
             guard next.job != nil || next.awaitsCreation else { return .keep(.unknownKey) }
             // mutant c25DeletionNamesRevision: true
@@ -184,16 +185,13 @@ package enum KeyRecordChange: Hashable, Sendable {
             // mutant c33DeletionClosesMark: ()
             next.closeMark(isDelivered: true)
             next.endSchedule()
-            next.job = nil
-            next.queuePause = nil
-            next.hostFailures = JobFailuresByHost()
-            Self.resetRestartState(&next)
+            next.forgetJob()
             next.lastRequest = request
             return .write(next)
         case .start(let request, let now):
             guard var job = next.job else { return .keep(.unknownKey) }
             guard
-                !next.shouldRun && !(next.isScheduled && job.isWanted)
+                !next.shouldRun && !(next.isScheduled && job.isWanted) || next.isGoingIdle
                     || (next.holder == nil && next.delay > .zero)
             else {
                 return .keep(.already)
@@ -213,6 +211,11 @@ package enum KeyRecordChange: Hashable, Sendable {
                 job.isWanted = false
                 return Self.write(job, request, &next)
             }
+            if case .forget = change {
+                next.retireTemplateKey()
+                next.lastRequest = request
+                return .write(next)
+            }
             guard change != .restart else { return Self.restart(job, request, now, &next) }
             return Self.start(request: request, at: now)
                 .apply(to: record, counter: counter, isClosed: isClosed)
@@ -223,6 +226,8 @@ package enum KeyRecordChange: Hashable, Sendable {
             next.schedule?.cancelPendingTicks(
                 isKeyHeld: isKeyHeld, historyLimit: job.spec.schedule?.historyLimit)
             job.stopForUser()
+            // C38: a `start` must not spare the keys that this change has condemned.
+            if next.isTemplate { job.generation += 1 }
             // C23: a restart that has not reached the job yet must not start it again.
             if next.mark?.isPending == true, next.mark?.attempt.change == .restart {
                 next.mark?.attempt.change = .keep
@@ -305,7 +310,7 @@ package enum KeyRecordChange: Hashable, Sendable {
     private var isForbiddenForSlot: Bool {
         switch self {
         case .declare, .remove, .start, .automatic, .restart, .schedule, .requestMove: true
-        case .deploy, .pauseQueue: true
+        case .deploy, .pauseQueue, .stopTemplateKey: true
         case .run(let spec, _): spec.task == nil
         case .stop, .claim, .claimWithoutDelay, .started, .free, .reap, .lock, .move: false
         }
@@ -318,7 +323,7 @@ package enum KeyRecordChange: Hashable, Sendable {
         case .declare(_, let request), .run(_, let request), .remove(let request, _),
             .start(let request, _), .stop(let request), .restart(let request, _),
             .automatic(_, let request, _), .requestMove(_, let request, _),
-            .pauseQueue(_, let request):
+            .pauseQueue(_, let request), .stopTemplateKey(_, let request):
             return record.lastRequest == request
         case .deploy(let step, _): return step.isApplied(in: record)
         case .claim(_, let nonce, _), .claimWithoutDelay(_, let nonce, _):
@@ -347,8 +352,44 @@ package enum KeyRecordChange: Hashable, Sendable {
         case .claim, .claimWithoutDelay, .started, .free, .reap, .lock, .move, .deploy: true
         case .schedule(let change): change.request == nil
         case .declare, .run, .remove, .start, .automatic, .stop, .restart, .requestMove: false
-        case .pauseQueue: false
+        case .pauseQueue, .stopTemplateKey: false
         }
+    }
+
+    private static func run(
+        _ spec: JobSpec, _ request: Nonce, counter: UInt64, _ next: inout KeyRecord
+    ) -> Result {
+        let isCopy = spec.templateGeneration != nil
+        guard var job = next.job else {
+            return Self.declare(spec, request, isTransient: true, counter: counter, &next)
+        }
+        // A queue neither replaces an existing job nor is replaced by one.
+        guard spec.hasOwnProcess, job.spec.hasOwnProcess else { return .keep(.declared) }
+        if next.shouldRun, next.holder != nil { return .keep(.running) }
+        // C14: a second sender of an alert, or a repeated request, must not run it again.
+        if AlertJobRules.isSameMessage(spec, job.spec) { return .keep(.already) }
+        guard job.isTransient else {
+            guard !next.shouldRun else { return .keep(.already) }
+            guard !isCopy, spec.plan.attachSecret == nil,
+                AutomaticJobChange.startForConnection.affects(next)
+            else { return .keep(.declared) }
+            if next.hasStoppedRun { job.generation += 1 }
+            job.isWanted = true
+            return Self.write(job, request, &next)
+        }
+        // mutant c23RunObeysStop: true
+        guard !next.awaitsUser else { return .keep(.notWanted) }
+        guard isCopy == next.isTemplateKey else { return .keep(.declared) }
+        if isCopy, next.holder != nil { return .keep(.already) }
+        // Another request must not end the restart delay.
+        if next.shouldRun, isCopy || job.spec == spec { return .keep(.already) }
+        // mutant c38FailedKeyKeepsDelay: false
+        guard isCopy, job.spec == spec else {
+            return Self.declare(spec, request, isTransient: true, counter: counter, &next)
+        }
+        next.job?.isWanted = true
+        next.lastRequest = request
+        return .write(next)
     }
 
     private static func declare(
@@ -375,8 +416,13 @@ package enum KeyRecordChange: Hashable, Sendable {
         // that the old run is recognized as outdated.
         let generation = next.job?.generation ?? next.holder?.generation ?? 0
         let keepsRun = isSame && !(isWanted && next.hasStoppedRun)
+        var nextGeneration = generation + (keepsRun ? 0 : 1)
+        if spec.maxInstances != nil {
+            // C38: a change spares the keys that run, but those of a deleted template must end.
+            nextGeneration = next.isTemplate ? generation : max(generation + 1, counter)
+        }
         next.job = JobDefinition(
-            spec: spec, generation: generation + (keepsRun ? 0 : 1), isWanted: isWanted,
+            spec: spec, generation: nextGeneration, isWanted: isWanted,
             isTransient: isTransient,
             visibleRunFloor: next.visibleRunFloor(for: spec, counter: counter))
         if isStopped { next.job?.stopForUser() }
@@ -406,7 +452,7 @@ package enum KeyRecordChange: Hashable, Sendable {
         return .write(next)
     }
 
-    private static func resetRestartState(_ next: inout KeyRecord) {
+    fileprivate static func resetRestartState(_ next: inout KeyRecord) {
         next.restarts = 0
         next.losses = 0
         next.delay = .zero
@@ -456,7 +502,27 @@ extension KeyRecord {
     /// Whether the run was asked to stop, which a start must not take back (C16).
     fileprivate var hasStoppedRun: Bool {
         // mutant c16StopIsFinal: false
-        self.holder != nil && self.job?.isWanted == false
+        self.holder != nil && self.job?.isWanted == false || self.isGoingIdle
+    }
+
+    /// Whether the host is stopping a run whose end may leave the job idle (C39).
+    var isGoingIdle: Bool {
+        guard let holder = self.holder, holder.isStopping, let job = self.job else { return false }
+        return job.spec.port?.idleTimeout != nil && holder.generation == job.generation
+    }
+
+    /// Whether only a user's `start` or `delete` lets the key run again (C23).
+    ///
+    /// An attached job does not count, because its own client stops it.
+    package var awaitsUser: Bool {
+        guard let job = self.job, job.spec.plan.attachSecret == nil else { return false }
+        return job.isStoppedByUser || self.idleReason == .gaveUp || self.idleReason == .held
+    }
+
+    /// Deletes the job, and keeps only the key's token and its last outcome.
+    mutating func forgetJob() {
+        (self.job, self.queuePause, self.hostFailures) = (nil, nil, JobFailuresByHost())
+        KeyRecordChange.resetRestartState(&self)
     }
 
     /// Whether the job should run, and no holder, restart delay or move stands in the way (C20).

@@ -33,12 +33,18 @@ extension HoldfastClient {
     /// order.
     ///
     /// The cluster alerts are not a job. They match only a pattern that starts with a period, or
-    /// `nil`.
+    /// `nil`. A stored template that matches stands for its keys, unless `includesTemplateKeys` is set.
     func forEachPage(
         matching pattern: KeyPattern?, in states: Set<KeyDocument.State> = [],
-        withJobs: Bool = false, _ body: ([KeyDocument]) throws -> Void
+        withJobs: Bool = false, includesTemplateKeys: Bool = false,
+        _ body: ([KeyDocument]) throws -> Void
     ) throws {
         func isSelected(_ key: KeyDocument) -> Bool {
+            if !includesTemplateKeys, let template = key.template,
+                pattern?.matches(template) != false
+            {
+                return false
+            }
             guard let pattern else { return true }
             return pattern.matches(key.key) && !(key.isClusterAlerts && pattern.prefix.isEmpty)
         }

@@ -51,6 +51,9 @@ struct DeleteCommand: ParsableCommand {
                 summary: "cannot delete \(self.patterns)", why: "no matching jobs",
                 next: "run 'holdfast ps' to list the jobs", exitStatus: .unknownKey)
         }
+        if self.keys.count == 1, self.keys[0].isTemplate, matches == [self.keys[0].prefix] {
+            return try self.deleteOne(try Key(matches[0]), client)
+        }
         if self.keys.contains(where: { !$0.isLiteral }) { try self.confirm(matches) }
         let result = try Self.delete(matches, client)
         if self.json {
@@ -70,6 +73,11 @@ struct DeleteCommand: ParsableCommand {
             Output.error(
                 "holdfast: the queue's tasks are kept, but no more will start; "
                     + "list them with 'holdfast queue list \(shell: key)'")
+        }
+        if document.isTemplate {
+            Output.error(
+                "holdfast: deleted \(TerminalSanitizer.shellQuote(key.text)); some of its keys are still stopping"
+            )
         }
         guard let host = document.host else { return }
         Output.error(

@@ -196,6 +196,12 @@ struct DeploymentReport {
 }
 
 extension KeyDocument {
+    private var outdatedKeysText: String? {
+        guard let count = self.instances?.outdated, count > 0 else { return nil }
+        return "\(Formatting.count(count, "key")) still \(count == 1 ? "runs" : "run") an earlier "
+            + "revision, until 'holdfast restart \(shell: self.key)'"
+    }
+
     /// Describes a job that has worked, in words that follow its name.
     fileprivate var successText: String? {
         switch self.phase {
@@ -206,6 +212,9 @@ extension KeyDocument {
         case .stopped: self.reason.map { "not started: \($0)" } ?? "stays stopped"
         case .finished:
             self.last.map { "has finished: \(Formatting.outcome($0))" } ?? "has finished"
+        case .scheduled where self.isTemplate:
+            "not tested, because keys start on demand"
+                + (self.outdatedKeysText.map { "; \($0)" } ?? "")
         case .scheduled where self.tasks != nil:
             Formatting.localizingTimes(self.tasks?.note ?? "accepts tasks")
         case .scheduled where self.nextTickSeconds != nil && self.waitCause != .paused:

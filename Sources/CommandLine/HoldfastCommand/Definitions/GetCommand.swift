@@ -139,7 +139,7 @@ struct GetCommand: ParsableCommand {
             guard let job = document.job else { continue }
             try JobRedactionNotice.requireUnredacted(document)
             let key = try Key(document.key)
-            if JobsFile.isTemplate(key) {
+            if JobsFile.isTemplate(key), !document.isTemplate {
                 Output.error(
                     "holdfast: omitted '\(key)' because a jobs file treats that name as a "
                         + "template; "

@@ -13,7 +13,8 @@ struct PsCommand: ParsableCommand {
             the state of one job from a quorum.
 
             A job is failed while it has a condition that 'on_failure' reports, even if it runs \
-            again. NOTE gives the reason, and the port of a job that has one.
+            again. NOTE gives the reason, and the port of a job that has one. A stored template is \
+            one row with the counts of its keys, unless you name it.
 
             EXIT STATUS:
               0   Success. With --failed, no job has failed.
@@ -66,7 +67,9 @@ struct PsCommand: ParsableCommand {
         var unknown: [KeyDocument] = []
         var hasDeployment = false
         let only = self.patterns.count == 1 ? self.patterns.first : nil
-        try client.forEachPage(matching: only, in: states, withJobs: self.json) { page in
+        try client.forEachPage(
+            matching: only, in: states, withJobs: self.json, includesTemplateKeys: true
+        ) { page in
             let keys = page.filter { key in
                 only != nil
                     || !key.isClusterAlerts
@@ -136,7 +139,7 @@ struct PsCommand: ParsableCommand {
                 notes.insert(Formatting.outcome(last), at: isCause ? 0 : notes.count)
             }
         case .starting, .running, .frozen, .stopping, .unknown:
-            guard let failure = key.failure else { break }
+            guard let failure = key.failure, !key.isTemplate else { break }
             if let last = key.last, last.failed || last.interrupted == true,
                 failure.kind != .overdue
             {
@@ -158,7 +161,9 @@ struct PsCommand: ParsableCommand {
             notes.append("next attempt in \(Formatting.duration(delay))")
         }
         if let address = key.address { notes.append("address " + address.joined(separator: " ")) }
-        if let ports = key.portsText { notes.append("port \(ports)") }
+        if let ports = key.portsText, !key.isTemplate, key.template == nil {
+            notes.append("port \(ports)")
+        }
         notes += [key.statusText, key.description, key.deployment?.text].compactMap(\.self)
         return notes.joined(separator: "; ")
     }

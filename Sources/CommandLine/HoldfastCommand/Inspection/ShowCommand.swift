@@ -122,7 +122,9 @@ struct ShowCommand: ParsableCommand {
         let events = list?.events ?? []
         if !events.isEmpty { title("Events") }
         for event in events { Output.line(EventsCommand.line(event, history.formatter, style)) }
-        if document.job != nil, document.tasks == nil, !document.isClusterAlerts {
+        if document.job != nil, document.tasks == nil, !document.isClusterAlerts,
+            !document.isTemplate
+        {
             title("Last output")
             // A user without permission to read the log gets a message, after all the other
             // sections.
@@ -161,7 +163,9 @@ struct ShowCommand: ParsableCommand {
         report.events = try? client.wait {
             try await $0.eventHistory(of: self.key.text, count: Self.eventCount)
         }.events
-        guard document.job != nil, document.tasks == nil else { return report }
+        guard document.job != nil, document.tasks == nil, !document.isTemplate else {
+            return report
+        }
         // A chunk can end inside a character, so the chunks of a run are joined first.
         let parts = Mutex<[(host: String, run: UInt64?, bytes: [UInt8])]>([])
         for query in Self.logQueries(document) {
@@ -268,7 +272,9 @@ struct ShowCommand: ParsableCommand {
         switch document.state {
         case .failed: throw ExitCode(ExitStatusCode.negative.rawValue)
         case .scheduled, .pending, .backoff, .finished:
-            if document.nextTickSeconds == nil, document.tasks == nil, document.phase.isWaiting {
+            if document.nextTickSeconds == nil, document.tasks == nil, !document.isTemplate,
+                document.phase.isWaiting
+            {
                 throw ExitCode(ExitStatusCode.notRunning.rawValue)
             }
         case .stopped, .unknown: throw ExitCode(ExitStatusCode.notRunning.rawValue)

@@ -4,10 +4,7 @@ internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastLinux
-internal import HoldfastRecords
-internal import HoldfastSpec
 internal import HoldfastSystem
-internal import NIOCore
 internal import SystemPackage
 
 /// `holdfast connect`: connects standard input and output to a job's port or socket, on any host.
@@ -16,8 +13,8 @@ struct ConnectCommand: ParsableCommand {
         commandName: "connect",
         abstract: "Connect standard input and output to a job's port or socket.",
         discussion: """
-            The job must have a 'port' or a 'socket', and can run on any host. An on-demand job \
-            is started. While the job starts or fails over, the command waits up to the 'timeout' \
+            The job must have a 'port' or a 'socket', and can run on any host. An on-demand job, \
+            or the key of a stored template, is started. While the job starts or fails over, the command waits up to the 'timeout' \
             of the port or socket, and then for a run that is still within its 'ready.timeout'.
 
             End of input is forwarded to the job. The command exits when the job finishes its \
@@ -25,12 +22,14 @@ struct ConnectCommand: ParsableCommand {
 
             EXIT STATUS:
               0   The response is complete.
-              3   The job did not accept the connection in time. Nothing was sent.
+              3   The job is stopped, or did not accept the connection in time.
+                  Nothing was sent.
               4   The job does not exist.
               65  The job has no port or socket.
               69  The agent is unreachable or does not respond.
               74  The connection was interrupted.
-              77  The permissions of the job's socket deny access.
+              75  The template has reached 'max_instances'.
+              77  The user has no grant, or the job's socket denies access.
 
             EXAMPLES:
               # Talk to the job 'web', as with nc.
@@ -55,23 +54,10 @@ struct ConnectCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.connection.localClient(for: "connect to a job")
-        let document: KeyDocument
-        do {
-            document = try client.wait { try await $0.describe(self.key.text, stale: true) }
-        } catch {
-            guard error.status != 502 else { throw error }
-            // The host's cache may not have the job yet.
-            document = try client.wait { try await $0.describe(self.key.text) }
-        }
-        guard document.port != nil else {
-            throw self.failure(
-                "the job has no 'port' or 'socket'",
-                "add one to the jobs file, then apply the file", .badData)
-        }
         let socket = try TerminalWaitNotice.during(
             "\(self.key) to accept the connection", progress: client.progress(of: self.key)
         ) {
-            try self.openConnection(client, to: document)
+            try self.openConnection(client)
         }
         guard DetachedThread.start({ Self.sendInput(to: socket) }) else {
             throw self.failure(
@@ -94,75 +80,34 @@ struct ConnectCommand: ParsableCommand {
 
     /// Connects to the job through the agent's proxy, and returns the socket once the job has
     /// accepted the connection.
-    private func openConnection(
-        _ client: HoldfastClient, to job: KeyDocument, mayWait: Bool = true
-    ) throws -> CInt {
-        // The agent gives up after the port's timeout, unless the agent itself hangs. Not every
-        // user may read the job's definition.
-        let portTimeout =
-            (try? job.job?.spec())?.port?.connectTimeout ?? APILimits().maxWait
-        let path = JobSocketDirectory(beside: client.address).anyJobSocketPath
-        // Retry, because a host can take a few seconds to learn about a new port.
-        for _ in 0..<100 {
-            let descriptor = socket(AF_UNIX, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
-            Self.setTimeout(
-                CommandDeadline.remaining ?? portTimeout + CommandDeadline.gracePeriod,
-                on: descriptor)
-            let address = try? SocketAddress(unixDomainSocketPath: path)
-            guard address?.withSockAddr({ connect(descriptor, $0, socklen_t($1)) }) == 0 else {
-                throw self.failure(
-                    "the agent is not listening on \(path)", "run 'holdfast status'", .unavailable)
+    private func openConnection(_ client: HoldfastClient, mayWait: Bool = true) throws -> CInt {
+        let (key, timeout) = (self.key.text, CommandDeadline.remaining)
+        do throws(APIFailure) {
+            return try client.wait { try await $0.connect(key, isFramed: true, timeout: timeout) }
+        } catch {
+            guard error.exitStatus == .notRunning,
+                var document = try? client.send(
+                    EndpointRequest(.getKey, key), timeout: Self.diagnosisTimeout)
+            else { throw error }
+            if mayWait, document.phase == .starting, CommandDeadline.remaining != .zero {
+                document =
+                    try CommandDeadline.remaining.map {
+                        try client.waitUntilReady(self.key, above: 0, timeout: $0)
+                    } ?? client.waitForCurrentRun(self.key, document)
+                if document.phase == .running {
+                    return try self.openConnection(client, mayWait: false)
+                }
             }
-            _ = Self.send(ArraySlice("\(self.key)\n".utf8), to: descriptor)
-            let reply = Self.read(1, from: descriptor)
-            if reply == [0x0A] {
-                Self.setTimeout(nil, on: descriptor)
-                return descriptor
-            }
-            close(descriptor)
-            guard reply != [UInt8(ascii: "!")] else {
-                throw self.failure(
-                    "the permissions of the job's socket deny access to your user",
-                    "connect as the job's user, or set 'group' or 'mode' under 'socket' in "
-                        + "the jobs file",
-                    .notPermitted)
-            }
-            guard reply != nil, CommandDeadline.remaining != .zero else { break }
-            usleep(100_000)
+            // The job's status says more than the agent tells a caller without a role.
+            if document.template == nil { try RunLocationPrinter.show(document, quiet: true) }
+            throw error
         }
-        var document = try client.send(
-            EndpointRequest(.getKey, self.key.text), timeout: Self.diagnosisTimeout)
-        if mayWait, document.phase == .starting, CommandDeadline.remaining != .zero {
-            document =
-                try CommandDeadline.remaining.map {
-                    try client.waitUntilReady(self.key, above: 0, timeout: $0)
-                } ?? client.waitForCurrentRun(self.key, document)
-            if document.phase == .running {
-                return try self.openConnection(client, to: document, mayWait: false)
-            }
-        }
-        try RunLocationPrinter.show(document, quiet: true)
-        throw self.failure(
-            "the job is running on \(document.host ?? "a host") but does not accept connections",
-            "check that the job listens on 127.0.0.1:$PORT, or on a socket that the "
-                + "agent's user can write to",
-            .notRunning)
     }
 
     private func failure(_ why: String, _ next: String, _ status: ExitStatusCode) -> CommandFailure
     {
         CommandFailure(
             summary: "cannot connect to '\(self.key)'", why: why, next: next, exitStatus: status)
-    }
-
-    /// Limits the duration of each blocking call on a socket, or removes the limit.
-    private static func setTimeout(_ timeout: Duration?, on socket: CInt) {
-        // The kernel treats zero as no limit.
-        let microseconds = timeout.map { max(Int($0 / .microseconds(1)), 100_000) } ?? 0
-        var value = timeval(tv_sec: microseconds / 1_000_000, tv_usec: microseconds % 1_000_000)
-        for option in [SO_RCVTIMEO, SO_SNDTIMEO] {
-            setsockopt(socket, SOL_SOCKET, option, &value, socklen_t(MemoryLayout<timeval>.size))
-        }
     }
 
     /// Reads exactly `count` bytes from a socket, or returns `nil` if the connection closes first.

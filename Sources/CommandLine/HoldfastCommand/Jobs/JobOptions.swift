@@ -58,9 +58,11 @@ struct JobOptions: ParsableArguments {
     var cpus: String?
 
     /// Builds a job definition from the options, and validates it by the same rules as a jobs file.
+    ///
+    /// Without `restart`, the agent chooses the policy.
     func makeJob(
         _ command: [String], _ placement: Placement = Placement(),
-        restart: RestartPolicy.Condition = .never
+        restart: RestartPolicy.Condition? = .never
     ) throws -> JobDocument {
         var command = command
         if command[0].contains("/") { command[0] = try Self.absolutePath(command[0]) }
@@ -75,7 +77,7 @@ struct JobOptions: ParsableArguments {
             directory: try self.directory.map(Self.absolutePath),
             user: self.user, group: self.group,
             placement: placement,
-            restart: RestartPolicy(condition: restart),
+            restart: RestartPolicy(condition: restart ?? .always),
             attributes: [.umask: self.umask, .nice: self.nice].compactMapValues(\.self))
         spec.plan.environmentFiles = try self.environmentFiles.map {
             .init(path: try Self.absolutePath($0))
@@ -87,8 +89,10 @@ struct JobOptions: ParsableArguments {
         guard case .object(let fields) = JobDocument(spec).fields else {
             preconditionFailure("a job definition is an object")
         }
+        // Only a document with the defaults names the policy `always`.
         return JobDocument(
-            try JobDocument(fields: .object(fields + [.init("limits", limits)])).spec())
+            try JobDocument(fields: .object(fields + [.init("limits", limits)])).spec(),
+            includesDefaults: restart != nil)
     }
 
     static func absolutePath(_ path: String) throws(CommandFailure) -> String {

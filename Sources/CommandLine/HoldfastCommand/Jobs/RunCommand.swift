@@ -16,8 +16,10 @@ struct RunCommand: ParsableCommand {
         discussion: """
             At most one instance of the job runs. The command prints 'HOST PID' of that instance. \
             If the job is already running, nothing is changed, and any difference in its \
-            definition is reported. A stopped or finished job is replaced and started if 'run' \
-            created it. A job from a jobs file is never replaced.
+            definition is reported. A job that 'run' created is replaced once it has ended, and is \
+            otherwise forgotten after a day. If it was stopped or has reached its restart limit, it \
+            needs 'holdfast start' or 'holdfast delete'. A job from a jobs file and the key of a \
+            stored template keep their definition, and start if they are on demand.
 
             The job can run on any eligible host, and no files are copied. A program name is \
             looked up in that host's PATH. A relative path of a program is resolved against your \
@@ -39,7 +41,7 @@ struct RunCommand: ParsableCommand {
             EXIT STATUS:
               0   The job is running or has finished.
               1   The job failed.
-              3   The job was not running when --timeout expired.
+              3   The job is stopped, or was not running when --timeout expired.
               65  The options are invalid, or the name belongs to a lock or to a
                   job from a jobs file.
               69  There is no quorum, or the agent is unreachable.
@@ -118,7 +120,7 @@ struct RunCommand: ParsableCommand {
     func run() throws {
         let job = try self.options.makeJob(
             self.command, Placement(require: self.require.sorted(), prefer: self.prefer.sorted()),
-            restart: self.attach ? .never : self.restart ?? .onFailure)
+            restart: self.attach ? .never : self.restart)
         Output.warnOfDaemon(in: self.command)
         Output.noteLiteralVariables(in: self.command, self.options.environment)
         let client = try self.connection.client()
@@ -178,7 +180,10 @@ struct RunCommand: ParsableCommand {
     ///
     /// The existing job is not changed.
     private func warnIfDefinitionDiffers(_ document: KeyDocument, _ requested: JobDocument) throws {
-        guard let job = document.job, try job.spec() != requested.spec() else { return }
+        guard let job = document.job else { return }
+        var wanted = try requested.spec()
+        if self.restart == nil { wanted.restart = try job.spec().restart }
+        guard try job.spec() != wanted else { return }
         let key = TerminalSanitizer.shellQuote(self.key.text)
         let difference =
             try job.spec().command == requested.spec().command

@@ -60,6 +60,8 @@ enum RunLocationPrinter {
             let note = tasks.note.map { Formatting.localizingTimes($0) }
             let verb = tasks.paused == true ? "is " : ""
             outcome = "accepts tasks" + (note.map { ", but \(verb)\($0)" } ?? "")
+        } else if document.isTemplate, document.phase == .scheduled {
+            outcome = "starts its keys on demand"
         } else if document.isClusterAlerts, document.desiredState == .running {
             outcome = document.reason ?? "is started"
         } else if document.phase.isWaiting, let delay = document.nextTickSeconds {
@@ -107,6 +109,8 @@ enum RunLocationPrinter {
         // A job that failed to start has no log to check.
         let hasRun = document.last?.exitReason != .failedToStart
         return switch document.phase {
+        case .scheduled where document.isTemplate, .stopping where document.isTemplate:
+            "run 'holdfast ps \(shell: key)' to list the template's keys"
         case .unknown: "try again in a few seconds, or run 'holdfast status'"
         case .stopped, .finished: "start it with 'holdfast start \(shell: key)'"
         case .failed where !hasRun: "fix the error, then run 'holdfast start \(shell: key)'"

@@ -51,7 +51,9 @@ final class AttachServer {
             name.fileName, run.plan, owner: run.plan.proxyUserID, mode: 0o600
         ) { holdfast_run_listen($0) }
         // The number is random, and listing the directory for every run would slow down `each`.
-        if name.number % 32 == 0 { RunnerDirectory.removeStaleAttachSockets(beside: path) }
+        if name.number % 32 == 0 {
+            RunnerDirectory.removeStaleSockets(withPrefix: AttachSocketName.prefix, beside: path)
+        }
         self.listener = WatchedDescriptor(fd, epoll: epoll)
         self.pipes = try JobPipes(for: run, epoll: epoll)
         self.epoll = epoll

@@ -7,10 +7,20 @@ import HoldfastRunCore
 
 /// The directories in which the runner keeps files of its own.
 enum RunnerDirectory {
-    /// Returns a file name that all runs of a key on this guard share.
-    static func name(for spec: LaunchSpec) -> String {
-        let tag = getenv("HOLDFAST_GUARD_RUN").map { String(cString: $0) } ?? ""
-        let hash = StableHash.of(tag.fields(separatedBy: "/").first ?? "", spec.name.key)
+    private static var runTag: String {
+        getenv("HOLDFAST_GUARD_RUN").map { String(cString: $0) } ?? ""
+    }
+
+    /// Returns a number that tells a run from all others on this machine.
+    static func number(of spec: LaunchSpec) -> UInt64 {
+        StableHash.of(Self.runTag, "\(spec.name.token) \(spec.name.key)")
+    }
+
+    /// Returns a file name that all runs of a job, or of all instances of a template, share on this guard.
+    private static func name(for spec: LaunchSpec) -> String {
+        let hash = StableHash.of(
+            Self.runTag.fields(separatedBy: "/").first ?? "",
+            spec.name.key.fields(separatedBy: "@").first ?? "")
         return String(hash, radix: 16)
     }
 
@@ -47,10 +57,10 @@ enum RunnerDirectory {
         throw RunStepFailure("cannot create a socket: \(failure)")
     }
 
-    /// Removes the sockets of attached runs that have ended, from the directory that has `path`.
+    /// Removes the sockets with `prefix` whose runs have ended, from the directory that has `path`.
     ///
     /// A runner cannot remove its own, because it has given up root's rights by then.
-    static func removeStaleAttachSockets(beside path: String) {
+    static func removeStaleSockets(withPrefix prefix: String, beside path: String) {
         let parent = "/" + path.fields(separatedBy: "/").dropLast().joined(separator: "/")
         let directory = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard directory >= 0 else { return }
@@ -59,7 +69,7 @@ enum RunnerDirectory {
             let text = String(cString: name)
             var status = stat()
             // A new socket may not listen yet.
-            guard text.suffix(after: AttachSocketName.prefix) != nil,
+            guard text.suffix(after: prefix) != nil,
                 fstatat(directory, name, &status, 0) == 0, status.st_mtim.tv_sec < time(nil) - 60
             else { return }
             let fd = holdfast_run_connect_path(parent + "/" + text)

@@ -12,14 +12,17 @@ struct NotifySocket {
 
     /// Creates a socket that only the job's user can reach.
     ///
-    /// Other users could otherwise fill its queue, or send descriptors whose close blocks. All runs
-    /// of the key on this guard share its path, because none can remove it.
+    /// Other users could otherwise fill its queue, or send descriptors whose close blocks. A run cannot
+    /// remove its own socket, so some runs remove those of earlier ones.
     init(_ spec: LaunchSpec, _ plan: RunnerPlan) throws(RunStepFailure) {
+        let (prefix, number) = ("notify-", RunnerDirectory.number(of: spec))
         // A job that starts as root may send its messages as another user.
         (self.descriptor, self.address) = try RunnerDirectory.makeSocket(
-            RunnerDirectory.name(for: spec), plan, owner: spec.userID,
+            prefix + String(number, radix: 16), plan, owner: spec.userID,
             mode: spec.userID == 0 ? 0o666 : 0o600
         ) { holdfast_run_notify_socket($0) }
+        guard StableHash.mix(number) % 32 == 0 else { return }
+        RunnerDirectory.removeStaleSockets(withPrefix: prefix, beside: self.address)
     }
 
     /// Returns the waiting messages that processes of the run have sent, up to a bound.

@@ -169,6 +169,8 @@ enum EncodingSamples {
             .move(JobMove(after: KeyRecord(), from: host, to: host, needsTurn: true), 7),
             .automatic(.startForDependent, request: nonce, at: time),
             .automatic(.stopIdle(7), request: nonce, at: time),
+            .automatic(.forget(7), request: nonce, at: time),
+            .stopTemplateKey(JobSpec(command: ["worker"]), request: nonce),
             .pauseQueue(SchedulePause(since: time, until: time, note: "why"), request: nonce),
             .pauseQueue(nil, request: nonce),
             .lock(.acquire(lockQueueEntry, permits: 512, waits: true)),

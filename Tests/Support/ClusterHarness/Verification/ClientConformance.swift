@@ -15,6 +15,8 @@ import Testing
 ///   killed, and with `notify-deaf` it also never releases a lost lock.
 /// - `run KEY PROGRAM FIELD SECONDS` runs a job whose field is 8123 in ten threads, each of which prints
 ///   `process HOST PID TOKEN`. `remove KEY` stops and deletes it.
+/// - `connect KEY` prints `answer TEXT`. `tally TEMPLATE TRACE FILE` connects to four keys of the template
+///   until the file exists, and logs each answer.
 /// - `states` prints the values under `s/`, and the states of their watch.
 /// - `values`, `basics`, `watch`, `lead VALUE FILE`, `observe`, `task ARGUMENT` and `job` use the other
 ///   functions of a client.
@@ -68,7 +70,8 @@ struct ClientConformance {
         try Cluster.run(options) { cluster in
             let access = """
                 {others: nothing, grants: [{user: bin, locks: [service]}, {user: nobody, \
-                buckets: {app: write}, queues: [tasks], sequences: [orders], locks: [app/*]}]}
+                buckets: {app: write}, queues: [tasks], sequences: [orders], locks: [app/*], \
+                jobs: [counter@*]}]}
                 """
             for host in cluster.hosts { try host.configure("access", access) }
             try cluster.start()
@@ -87,6 +90,7 @@ struct ClientConformance {
                 try suite.values()
                 try suite.election()
                 try suite.tasksAndJobs()
+                try suite.sharedKeys(hasPartition: options.isNetworked)
             }
             try suite.laterAgent(onlyLocks: onlyLocks)
             if Self.runs("partition", if: options.isNetworked) { try suite.partition() }
@@ -192,6 +196,88 @@ struct ClientConformance {
         #expect(TestFile.read(starts) == "\(first.pid)\n\(second.pid)\n")
         try self.start("remove one", at: others[0]).wait(for: "removed")
         try self.start("run broken /bin/false port 2", at: others[0]).wait(for: "error NotReady")
+    }
+
+    /// Callers on all hosts count on the keys of a template, while its processes and hosts are disturbed.
+    private func sharedKeys(hasPartition: Bool) throws {
+        let directory = self.cluster.scratch.path + "/counters"
+        let (program, trace) = (directory + "/counter", directory + "/trace")
+        mkdir(directory, 0o777)
+        chmod(directory, 0o777)
+        // A second process of a key would repeat a count, because each reads the file only once.
+        try TestFile.write(
+            """
+            #!/usr/bin/python3 -S
+            import os, socket
+            key = os.environ["HOLDFAST_KEY"]
+            file = os.open("\(directory)/" + key, os.O_RDWR | os.O_CREAT)
+            count = int(os.read(file, 20) or 0)
+            server = socket.create_server(("127.0.0.1", int(os.environ["PORT"])))
+            while True:
+                with server.accept()[0] as client:
+                    count += 1
+                    os.pwrite(file, b"%d" % count, 0)
+                    try: client.sendall(f"{key} {count}".encode())
+                    except OSError: pass
+            """, to: program)
+        try TestFile.write("", to: trace)
+        chmod(program, 0o755)
+        chmod(trace, 0o666)
+        let jobs = """
+              counter@: {command: [\(program)], max_instances: 5, port: {idle_timeout: 1s}}
+              other@: {command: [\(program)], max_instances: 5, port: {}}
+            """
+        try self.cluster.apply(jobs)
+        if self.account != nil {
+            try self.start("connect other@1").wait(for: "error PermissionDenied")
+        }
+        try self.start("connect counter@../1").wait(for: "error InvalidRequest")
+        try self.cluster.expectCommand("holdfast stop counter@9")
+        try self.start("connect counter@9", at: 1).wait(for: "error Conflict")
+        let callers = try self.cluster.hosts.indices.map {
+            try self.start("tally counter@ \(trace) STOP", at: $0)
+        }
+        func answers() -> [[Substring]] {
+            TestFile.read(trace).split(separator: "\n").map { $0.split(separator: " ") }
+        }
+        func awaitAnswers() throws {
+            let count = answers().count
+            try MonotonicClock.wait(120, until: "more answers") { answers().count >= count + 20 }
+        }
+        for command in [
+            "holdfast signal counter@1 KILL; holdfast signal counter@2 KILL; true",
+            "holdfast stop counter@1 && holdfast start counter@1",
+            "holdfast delete counter@2; true",
+            "holdfast restart counter@", "holdfast stop counter@ && holdfast start counter@",
+        ] {
+            try awaitAnswers()
+            try self.cluster.expectCommand(command)
+        }
+        if hasPartition {
+            try self.cluster.network.isolate([self.cluster.hosts[2].name])
+            try self.cluster.retryUntilSuccess("holdfast restart counter@")
+            try awaitAnswers()
+            try self.cluster.network.heal()
+            try self.cluster.waitUntilServing()
+        }
+        try awaitAnswers()
+        for caller in callers { try caller.stop() }
+        for caller in callers { try caller.wait(for: "end") }
+        // Each line has the key, the times of the call and its end, and the answer's key and count.
+        let calls = answers().map { (key: $0[0], other: $0[3], numbers: $0.compactMap { Int($0) }) }
+        for (index, call) in calls.enumerated() {
+            #expect(call.other == call.key)
+            for earlier in calls[..<index] where earlier.key == call.key {
+                let isLater = call.numbers[0] > earlier.numbers[1]
+                #expect(
+                    isLater
+                        ? call.numbers[2] > earlier.numbers[2]
+                        : call.numbers[2] != earlier.numbers[2],
+                    "\(call) after \(earlier)")
+            }
+        }
+        try self.cluster.expectCommand(
+            "holdfast delete counter@ && holdfast delete other@ counter@9 --yes")
     }
 
     private func agentRestart() throws {

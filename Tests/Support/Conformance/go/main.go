@@ -7,12 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
+	"math/rand"
 	"os"
 	"os/exec"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
+	"unsafe"
 
 	"holdfast"
 )
@@ -170,10 +172,38 @@ func run(key, program, field, seconds string) {
 	}
 	for range [10]int{} {
 		process := <-processes
-		if answer := must(io.ReadAll(must(net.Dial(process.Network, process.Endpoint)))); string(answer) != fmt.Sprint(process.PID) {
+		if answer := must(ask(key)); answer != fmt.Sprint(process.PID) {
 			panic(answer)
 		}
 		fmt.Println("process", process.Host, process.PID, process.Token)
+	}
+}
+
+func ask(key string) (string, error) {
+	connection, err := client.Connect(ctx, key)
+	if err != nil {
+		return "", err
+	}
+	defer connection.Close()
+	answer, err := io.ReadAll(connection)
+	return string(answer), err
+}
+
+func monotonicTime() int64 {
+	var now syscall.Timespec
+	syscall.Syscall(syscall.SYS_CLOCK_GETTIME, 1, uintptr(unsafe.Pointer(&now)), 0)
+	return now.Nano()
+}
+
+func tally(template, trace, stopFile string) {
+	file := must(os.OpenFile(trace, os.O_WRONLY|os.O_APPEND, 0))
+	random := rand.New(rand.NewSource(monotonicTime()))
+	for _, err := os.Stat(stopFile); err != nil; _, err = os.Stat(stopFile) {
+		key, start := fmt.Sprint(template, 1+random.Intn(4)), monotonicTime()
+		if answer, err := ask(key); err == nil && answer != "" {
+			fmt.Fprintln(file, key, start, monotonicTime(), answer)
+		}
+		time.Sleep(time.Duration(random.Intn(400)) * time.Millisecond)
 	}
 }
 
@@ -219,6 +249,10 @@ func main() {
 		task(words[0])
 	case "run":
 		run(words[0], words[1], words[2], words[3])
+	case "connect":
+		fmt.Println("answer", must(ask(words[0])))
+	case "tally":
+		tally(words[0], words[1], words[2])
 	case "remove":
 		if must(client.Stop(ctx, words[0])) && must(client.DeleteJob(ctx, words[0])) {
 			fmt.Println("removed")

@@ -15,6 +15,8 @@ enum ConformanceActor {
                 try await Self.run(
                     words[0], program: words[1], field: words[2],
                     wait: .seconds(Double(words[3]) ?? 0))
+            case "connect": Self.say("answer \(try await Self.ask(words[0]))")
+            case "tally": try await Self.tally(words[0], trace: words[1], stopFile: words[2])
             case "remove":
                 guard try await Self.client.stop(words[0]).host == nil else { break }
                 try await Self.client.deleteJob(words[0])
@@ -35,7 +37,8 @@ enum ConformanceActor {
             let names: [HoldfastError.Code: String] = [
                 .busy: "Busy", .lockLost: "LockLost", .notPermitted: "PermissionDenied",
                 .unreachable: "Unreachable", .conflict: "Conflict",
-                .invalidRequest: "InvalidRequest", .notReady: "NotReady",
+                .invalidRequest: "InvalidRequest", .notReady: "NotReady", .notFound: "NotFound",
+                .unavailable: "Unavailable",
             ]
             Self.say("error \(names[error.code] ?? "\(error.code)") \(error.cause) \(error.hint)")
         }
@@ -54,11 +57,39 @@ enum ConformanceActor {
         try await withThrowingTaskGroup(of: JobProcess.self) { group in
             for _ in 0..<10 { group.addTask { try await Self.client.run(key, job, wait: wait) } }
             for try await process in group {
-                guard case .tcp(let host, 8123)? = process.endpoint, host.hasPrefix("127.0.0.")
-                else { continue }
+                guard try await Self.ask(key) == "\(process.pid)" else { continue }
                 Self.say("process \(process.host) \(process.pid) \(process.token)")
             }
         }
+    }
+
+    /// Returns all that the process of a key sends.
+    private static func ask(_ key: String) async throws -> String {
+        let socket = try await Self.client.connect(key)
+        defer { close(socket) }
+        var (answer, buffer) = ([UInt8](), [UInt8](repeating: 0, count: 256))
+        while case let count = read(socket, &buffer, buffer.count), count > 0 {
+            answer += buffer[..<count]
+        }
+        return String(decoding: answer, as: UTF8.self)
+    }
+
+    private static func tally(_ template: String, trace: String, stopFile: String) async throws {
+        let file = open(trace, O_WRONLY | O_APPEND)
+        while access(stopFile, F_OK) != 0 {
+            let key = "\(template)\(Int.random(in: 1...4))"
+            let floor = Self.monotonicTime
+            if let answer = try? await Self.ask(key), !answer.isEmpty {
+                Self.say("\(key) \(floor) \(Self.monotonicTime) \(answer)", to: file)
+            }
+            try await Task.sleep(for: .milliseconds(.random(in: 0...400)))
+        }
+    }
+
+    private static var monotonicTime: Int {
+        var time = timespec()
+        clock_gettime(CLOCK_MONOTONIC, &time)
+        return time.tv_sec * 1_000_000_000 + time.tv_nsec
     }
 
     private static func count(_ name: String, trace: String) async throws {

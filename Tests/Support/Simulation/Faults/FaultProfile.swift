@@ -57,6 +57,8 @@ package enum FaultProfile: String, CaseIterable, Sendable {
     case releases
     /// All hosts race to create deleted entries and locks, while tombstones are collected every second.
     case collections
+    /// Callers connect to the keys of a stored template that an operator changes, with the faults of `queues`.
+    case templates
     /// Partitions, with kills that take effect too late.
     ///
     /// This breaks an assumption, so violations are expected.
@@ -94,6 +96,11 @@ package enum FaultProfile: String, CaseIterable, Sendable {
             (settings.hasQueues, settings.hasControllers) = (true, true)
             // Alerts to one recipient are 30 seconds apart.
             (settings.faultPhase, settings.convergencePhase) = (.seconds(40), .seconds(50))
+            return settings
+        case .templates:
+            var settings = Self.short(seed, keys: 1, Self.queues(_:))
+            (settings.hasStoredTemplate, settings.convergencePhase) = (true, .seconds(40))
+            (settings.tombstoneThreshold, settings.tombstoneGCInterval) = (1, .seconds(4))
             return settings
         case .supervision: return Self.supervision(seed)
         case .members: return Self.members(seed)

@@ -10,6 +10,7 @@ extension Simulation {
         self.stepMembership()
         self.stepQueues()
         self.stepControllers()
+        self.stepTemplates()
         self.stepSupervision()
         self.stepDrains()
         self.stepDeployments()

@@ -30,7 +30,7 @@ extension Simulation {
         self.startTask(host, name)
         self.startControlledJob(host, name)
         if self.settings.hasSupervision || self.settings.hasDeployments
-            || self.settings.hasAddresses
+            || self.settings.hasAddresses || self.settings.hasStoredTemplate
         {
             self.startJob(host, spec)
         }

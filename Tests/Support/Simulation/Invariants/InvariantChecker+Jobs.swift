@@ -12,6 +12,7 @@ extension InvariantChecker {
             // The end of a scheduled run does not affect a service that has replaced the schedule.
             before.schedule?.run?.token != before.token, case .exited(let code) = last.termination,
             let job = record.job, job.spec.schedule == nil, record.idleReason == .none,
+            !record.isTemplateKey,
             ended.generation == job.generation
         else { return }
         switch job.spec.restart.condition {

@@ -76,6 +76,7 @@ struct InvariantChecker: Sendable {
     var tasks = TaskCheckerState()
     var supervision = SupervisionCheckerState()
     var deployments = DeploymentCheckerState()
+    var templates = TemplateCheckerState()
     var entries = EntryCheckerState()
     var membership = MembershipCheckerState()
     var recovery = RecoveryCheckerState()
@@ -119,6 +120,7 @@ struct InvariantChecker: Sendable {
         let name = execution.name
         self.checkExecutionAcrossRecoveries(name, isLaunch: isLaunch)
         self.checkTasks(during: execution)
+        if isLaunch { self.checkTemplateLaunch(name) }
         let others = self.executing[name.key] ?? []
         let competitors = others.filter { $0 != execution }
         if let other = competitors.first, competitors.count >= self.permits(of: name.key) {
@@ -269,7 +271,7 @@ struct InvariantChecker: Sendable {
         unchanged.job = before.job
         unchanged.dropCopiedDefinition()
         if record.lastRequest == before.lastRequest, record.job != unchanged.job,
-            record.mark == before.mark
+            record.mark == before.mark, !before.isTemplateKey || before.holder == nil
         {
             self.fail(.linearizable, "\(key) was changed again by the same request")
         }
@@ -281,6 +283,7 @@ struct InvariantChecker: Sendable {
         self.tasks.recordChosen(key, record)
         self.checkReadiness(key, record)
         self.checkStop(key, record, after: before)
+        self.checkTemplate(key, record, after: before)
         self.checkDeployment(of: key, record)
         self.checkRestartPolicy(key, record, after: before)
         if record.schedule != before.schedule {

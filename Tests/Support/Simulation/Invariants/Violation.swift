@@ -110,6 +110,16 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         case kernelTimerIsDue = "I61"
         /// A guard never forgets that a token is used.
         case tokenMarksRise = "I62"
+        /// A stream reaches only the run that it names, and no idle stop ends one.
+        case streamsAreSpared = "I63"
+        /// No key runs after a completed stop of it or its template.
+        case stoppedKeysStayDown = "I64"
+        /// A template's key is launched with a definition that was current after its claim.
+        case launchIsCurrent = "I65"
+        /// Each start of a template's key has a caller, and follows the restart delay.
+        case startsNeedCallers = "I66"
+        /// Once callers and processes have ended, only the template and the stopped keys remain.
+        case keysAreForgotten = "I67"
         /// A view allocates each sequence number once, and none that a member knows to be in use.
         case allocatedOnce = "N3"
         /// A returned sequence number is durable on all members of the view.

@@ -198,7 +198,7 @@ extension JobDefinitionModel.Operation: CustomStringConvertible {
         case .change(.removeRevision(let number)): "remove revision \(number)"
         case .change(.remove): "remove"
         case .change(.start): "start"
-        case .change(.stop): "stop"
+        case .change(.stop), .change(.stopTemplateKey): "stop"
         case .change(.restart): "restart"
         case .change(.automatic(let change)): "\(change)"
         case .change(.move(let host)): "move to \(host)"

@@ -51,7 +51,8 @@ struct ResponseChecker: Sendable {
         case .change(let target, let change):
             register = .key(target)
             switch change {
-            case .declare(let declared), .run(let declared): spec = declared
+            case .declare(let declared), .run(let declared), .stopTemplateKey(let declared):
+                spec = declared
             case .deploy, .removeRevision, .remove, .start, .stop, .restart, .move, .decideMove,
                 .schedule, .automatic,
                 .pauseQueue:

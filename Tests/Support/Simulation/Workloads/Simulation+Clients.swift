@@ -113,7 +113,7 @@ extension Simulation {
         case .change(let key, .remove): "remove \(key)"
         case .change(let key, .start): "start \(key)"
         case .change(let key, .automatic(let change)): "\(change) of \(key)"
-        case .change(let key, .stop): "stop \(key)"
+        case .change(let key, .stop), .change(let key, .stopTemplateKey): "stop \(key)"
         case .change(let key, .restart): "restart \(key)"
         case .change(let key, .move(let host)): "move \(key) to \(host)"
         case .change(let key, .decideMove(let move)):

@@ -106,14 +106,14 @@ extension Simulation {
     mutating func startControllers(_ host: Int, at now: EventTime) {
         guard let health = self.hosts[host].node?.value.health(at: now)
         else { return }
-        let prefix = ControllerWorkload.hookPrefix
+        self.resetProxy(host)
+        var settings = ControllerManager.Settings(hookPrefix: ControllerWorkload.hookPrefix)
+        settings.failedKeyRetention = .seconds(3)
         self.controllers.agents[host] = ControllerWorkload.Agent(
             cache: ClusterCache(host: self.names[host], health: health),
-            manager: !self.settings.hasControllers
-                ? ControllerManager()
-                : ControllerManager(
-                    .init(hookPrefix: prefix, temporaryPrefixes: [prefix]),
-                    randomness: SeededRandom(seed: self.random.next())))
+            manager: self.settings.hasControllers || self.settings.hasStoredTemplate
+                ? ControllerManager(settings, randomness: SeededRandom(seed: self.random.next()))
+                : ControllerManager())
     }
 
     /// Applies an effect of a host's node to its cache and controllers.
@@ -213,7 +213,11 @@ extension Simulation {
                     return self.checker.fail(.defect, "work \(id) has a second reply")
                 }
                 self.log(host, "control", "replies to work \(id): \(Self.text(result))")
-                self.check(result, of: work, on: host)
+                if case .location(let location) = result {
+                    self.receive(location, for: id)
+                } else {
+                    self.check(result, of: work, on: host)
+                }
             case .invariantViolated(let violation):
                 self.checker.fail(.defect, "\(self.names[host]): \(violation)")
             case .logEvent, .setWarnings: break
@@ -241,6 +245,8 @@ extension Simulation {
             return "put \(entry) if \(put.condition): "
                 + (isText ? String(decoding: put.value, as: UTF8.self) : "\(put.value.count) bytes")
         case .read, .change(_, .decideMove), .change(_, .deploy): return Self.text(request)
+        case .change(let key, _) where key.text.hasPrefix(TemplateCheckerState.name):
+            return Self.text(request)
         case .change(_, .run(let spec)) where spec.task == nil: return Self.text(request)
         default: return Self.text(ofQueue: request)
         }

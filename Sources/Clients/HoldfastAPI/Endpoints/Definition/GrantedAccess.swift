@@ -9,4 +9,6 @@ package enum GrantedAccess: Hashable, Sendable {
     case lock
     /// Takes numbers from a sequence.
     case sequence
+    /// Connects to a job by its key, which starts it if it is on demand.
+    case job
 }

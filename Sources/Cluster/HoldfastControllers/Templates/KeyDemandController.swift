@@ -1,0 +1,180 @@
+package import HoldfastCore
+import HoldfastNode
+package import HoldfastRecords
+
+/// The answer to a caller that waits for the run of a key.
+package enum KeyLocation: Equatable, Sendable {
+    case ready(Token, HostName)
+    /// No run is ready yet. The caller asks again with this token, above which runs are its own.
+    case pending(after: Token?)
+    /// A run that the caller has waited for has ended before it served the caller.
+    case ended(RunOutcome)
+    /// Nothing will start the key, which has this record according to a quorum.
+    case down(KeyRecord?)
+    case templateIsStopped
+    /// The key's template has as many keys as its `max_instances`.
+    case templateIsFull(UInt32)
+}
+
+/// Finds the runs of keys for the callers that wait for them, and starts those that are on demand (C38, C39).
+///
+/// Only a voter can count the keys of a template, so non-voters pass their callers' requests to one.
+struct KeyDemandController: Controller {
+    private struct Demand {
+        let key: Key
+        var after: Token?
+        var deadlineNanoseconds: Int64?
+        var outstandingCount = 0
+        /// Whether a quorum has confirmed the cached records since the last change was proposed.
+        var isConfirmed = false
+    }
+
+    private enum Step {
+        case wait
+        case answer(KeyLocation)
+        /// An answer that needs a quorum read, because it turns the caller away.
+        case refuse(KeyLocation)
+        case start(RequestedJobChange)
+    }
+
+    struct Tag: Sendable {
+        let id: ControllerOperationID
+        /// The key that the request starts, or `nil` for a read.
+        var started: Key?
+    }
+
+    /// How long a request waits before it is answered as pending, and may therefore outlive its caller.
+    private static let lifetime = Duration.seconds(1)
+
+    private var demands: [ControllerOperationID: Demand] = [:]
+    /// The requests for each key.
+    private var idsByKey: [Key: Set<ControllerOperationID>] = [:]
+    /// The requests that must be evaluated again.
+    private var due: Set<ControllerOperationID> = []
+    /// The keys whose start is in flight, by template.
+    private var starting: [Key: Set<Key>] = [:]
+
+    var interval: Duration? { self.demands.isEmpty ? nil : .milliseconds(250) }
+
+    mutating func accept(_ work: ControllerOperation, id: ControllerOperationID) -> Bool {
+        guard case .locate(let key, let after) = work else { return false }
+        self.demands[id] = Demand(key: key, after: after)
+        self.idsByKey[key, default: []].insert(id)
+        self.due.insert(id)
+        return true
+    }
+
+    mutating func observe(_ update: Learner.Update) -> Bool {
+        guard case .key(let key, _, _) = update, let ids = self.idsByKey[key] else { return false }
+        self.due.formUnion(ids)
+        return true
+    }
+
+    mutating func startRound() { self.due = Set(self.demands.keys) }
+
+    func backoff(after response: NodeResponse, for tag: Tag) -> Duration? {
+        if case .chosen = response { nil } else { .milliseconds(50) }
+    }
+
+    mutating func receive(_ response: NodeResponse, for tag: Tag) -> Bool {
+        if let key = tag.started, let template = key.template {
+            self.starting[template]?.remove(key)
+            if self.starting[template]?.isEmpty == true { self.starting[template] = nil }
+        }
+        guard self.demands[tag.id] != nil else { return false }
+        self.demands[tag.id]?.outstandingCount -= 1
+        if case .chosen = response {} else { self.demands[tag.id]?.isConfirmed = false }
+        self.due.insert(tag.id)
+        return true
+    }
+
+    mutating func reconcile(_ cache: ClusterCache, at now: EventTime) -> [ControllerRequest<Tag>] {
+        exchange(&self.due, with: []).sorted().flatMap { self.advance($0, cache, at: now) }
+    }
+
+    private mutating func advance(
+        _ id: ControllerOperationID, _ cache: ClusterCache, at now: EventTime
+    ) -> [ControllerRequest<Tag>] {
+        guard var demand = self.demands[id] else { return [] }
+        let (key, time) = (demand.key, now.clocks.monotonicNanoseconds)
+        let deadline = demand.deadlineNanoseconds ?? time + Self.lifetime.wholeNanoseconds
+        let isFirstAttempt = demand.after == nil && cache.isComplete
+        demand.deadlineNanoseconds = deadline
+        var requests: [ControllerRequest<Tag>] = []
+        switch self.nextStep(for: &demand, cache) {
+        case .answer(let location),
+            .refuse(let location) where demand.isConfirmed && demand.outstandingCount == 0:
+            return self.finish(id, key, location)
+        case .wait where time >= deadline:
+            return self.finish(id, key, .pending(after: demand.after))
+        // The reads of a distant quorum can take longer than the lifetime.
+        case _ where demand.outstandingCount > 0: break
+        case .wait: demand.isConfirmed = false
+        case .start(let change) where isFirstAttempt || demand.isConfirmed:
+            demand.after = demand.after ?? cache.keys[key]?.record.token ?? 0
+            demand.isConfirmed = false
+            if case .run = change, let template = key.template {
+                self.starting[template, default: []].insert(key)
+            }
+            requests = [.node(.change(key, change), Tag(id: id, started: key))]
+        case _ where time >= deadline: return self.finish(id, key, .pending(after: demand.after))
+        case .start, .refuse:
+            demand.isConfirmed = true
+            requests = [key, key.storedTemplate].compactMap(\.self).map {
+                .node(.read($0), Tag(id: id))
+            }
+        }
+        demand.outstandingCount += requests.count
+        self.demands[id] = demand
+        return requests
+    }
+
+    private mutating func finish(_ id: ControllerOperationID, _ key: Key, _ location: KeyLocation)
+        -> [ControllerRequest<Tag>]
+    {
+        self.demands[id] = nil
+        self.idsByKey[key]?.remove(id)
+        if self.idsByKey[key]?.isEmpty == true { self.idsByKey[key] = nil }
+        return [.effect(.reply(id, .location(location)))]
+    }
+
+    private func nextStep(for demand: inout Demand, _ cache: ClusterCache) -> Step {
+        let (key, record) = (demand.key, cache.keys[demand.key]?.record ?? KeyRecord())
+        if let host = cache.readyHost(of: record) { return .answer(.ready(record.token, host)) }
+        let isStartable = AutomaticJobChange.startForConnection.affects(record)
+        if let last = record.lastOutcome, last.token > demand.after ?? .max, record.holder == nil,
+            record.isFailedTemplateKey || isStartable && record.idleReason == .finished,
+            last.status == .failed || last.status == .succeeded
+        {
+            return .answer(.ended(last))
+        }
+        if record.job != nil, record.job?.spec.port == nil { return .refuse(.down(record)) }
+        if isStartable { return .start(.automatic(.startForConnection)) }
+        if record.holder != nil || record.shouldRun || record.isScheduled {
+            let isStarting = record.holder?.isReady == false
+            demand.after = demand.after ?? record.token - (isStarting ? min(record.token, 1) : 0)
+            return .wait
+        }
+        guard !record.awaitsUser, let template = cache.template(of: key), let name = key.template,
+            let spec = template.specForKeys, let limit = template.job?.spec.maxInstances
+        else { return .refuse(.down(record.isInUse ? record : nil)) }
+        guard template.job?.isWanted == true else { return .refuse(.templateIsStopped) }
+        guard record.job == nil else { return .start(.run(spec)) }
+        guard cache.isComplete, self.starting[name]?.contains(key) != true else { return .wait }
+        let unseen = self.starting[name]?.count { cache.keys[$0]?.record.job == nil } ?? 0
+        guard unseen + (cache.templateKeys[name]?.activeCount ?? 0) < limit else {
+            return .answer(.templateIsFull(limit))
+        }
+        return .start(.run(spec))
+    }
+}
+
+extension ClusterCache {
+    /// Returns the host of a record's run, if that run is ready and is not known to be ending.
+    package func readyHost(of record: KeyRecord) -> HostName? {
+        guard let holder = record.holder, holder.isReady, !holder.isStopping, record.shouldRun,
+            holder.generation == record.job?.generation, !self.isClosed(holder.session)
+        else { return nil }
+        return holder.session.host
+    }
+}

@@ -1,0 +1,6 @@
+version: 1
+jobs:
+  customer@:
+    command: [/opt/shop/worker]
+    max_instances: 5000
+    port: {idle_timeout: 10m}
