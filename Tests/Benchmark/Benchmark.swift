@@ -16,7 +16,7 @@ enum Benchmark {
     private static let parts = [
         "sizes", "guard", "runner", "peers", "etcd", "postgresql", "footprint", "changes", "child",
         "crowd", "host", "schedules", "sequences", "votes", "dashboard", "failures", "forgetting",
-        "scale",
+        "keys", "scale",
     ]
     private static let shortLeaseSeconds = 2.0
     private static let defaultLeaseSeconds = 6.0
@@ -113,6 +113,8 @@ enum Benchmark {
             ("dashboard", DashboardBenchmark.measure),
             ("failures", MassFailureBenchmark.measure),
             ("forgetting", TombstoneGCBenchmark.measure),
+            ("keys", TemplateKeyBenchmark.measureStarts),
+            ("keys", TemplateKeyBenchmark.measureChurn),
         ]
         for (index, (name, measure)) in isolatedParts.enumerated() where parts.contains(name) {
             try BenchmarkCluster.run(
