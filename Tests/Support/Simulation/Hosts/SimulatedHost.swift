@@ -76,6 +76,16 @@ struct SimulatedHost: Sendable {
     /// The newest record of each session that this host's acceptor has accepted, even if it is not
     /// durable yet.
     var acceptedSessions: [RegisterID: Accepted] = [:]
+    /// Those records before the latest state transfer, whose copies count only once it is durable (M5).
+    var sessionsBeforeTransfer: (version: UInt64, records: [RegisterID: Accepted])?
+
+    /// The records by which this host must judge heartbeats.
+    var effectiveSessions: [RegisterID: Accepted] {
+        guard let (version, records) = self.sessionsBeforeTransfer,
+            self.disk.durable.activeConfiguration?.version ?? 1 < version
+        else { return self.acceptedSessions }
+        return records
+    }
 
     /// The first arrival of each heartbeat that this host may acknowledge, on an external store.
     var heartbeatArrivals: [InvariantChecker.HeartbeatID: (time: VirtualTime, epoch: Epoch)] = [:]

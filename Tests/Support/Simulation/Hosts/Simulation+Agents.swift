@@ -26,6 +26,7 @@ extension Simulation {
         self.hosts[host].agentIncarnation += 1
         self.hosts[host].isStallReported = false
         self.startWatcher(on: host)
+        self.hosts[host].sessionsBeforeTransfer = nil
         self.hosts[host].acceptedSessions = self.hosts[host].disk.durable.registers.filter {
             $0.key.bucket == RegisterID.sessionBucket
         }

@@ -7,6 +7,11 @@ extension Simulation {
     /// Records writes before they are durable, because an accepted close applies to heartbeats
     /// immediately (S2 °).
     mutating func recordPendingWrites(_ writes: [DurableAcceptorWrite], _ host: Int) {
+        for case .activeConfiguration(let active) in writes {
+            self.hosts[host].sessionsBeforeTransfer = (
+                active.version, self.hosts[host].acceptedSessions
+            )
+        }
         for write in writes {
             self.checkWrite(write, of: host)
             switch write {

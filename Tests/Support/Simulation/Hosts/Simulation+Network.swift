@@ -33,7 +33,7 @@ extension Simulation {
             name: self.hosts[from].name, agentIncarnation: self.hosts[from].agentIncarnation,
             durable: self.hasExternalStore ? self.store.committed : self.hosts[from].disk.durable,
             // An acknowledgment that waited for a commit is checked against its heartbeat's arrival.
-            acceptedSessions: self.hasExternalStore ? [:] : self.hosts[from].acceptedSessions)
+            acceptedSessions: self.hasExternalStore ? [:] : self.hosts[from].effectiveSessions)
         for message in envelope.messages {
             self.checker.checkMessage(message, by: from, to: to, sender)
             self.checkSilence(message, of: from)
