@@ -25,7 +25,10 @@ extension APIServiceContext {
         // A non-voter may not have known the ports and addresses of the other jobs when it validated these.
         let validatesAgain =
             !self.node.isCacheComplete
-            && jobs.contains { $1.port?.hasListener == true || !$1.placement.addresses.isEmpty }
+            && jobs.contains {
+                $1.port?.hasListener == true || !$1.placement.addresses.isEmpty
+                    || $0.template != nil && $1.port != nil
+            }
         guard
             validatesAgain || !restricted.isEmpty
                 || jobs.contains(where: { !$0.1.dependencies.isEmpty })

@@ -460,7 +460,15 @@ final class JobService {
             if case .refused(.unknownKey, _) = response {} else if record == nil { return finish() }
             // C38: the change has only cleared the key, which starts as it does for any caller.
             self.locator.read(key) { _ in
-                guard self.node.cache.template(of: key) != nil else { return finish() }
+                guard self.node.cache.template(of: key) != nil else {
+                    guard response.isChosen else { return finish() }
+                    return completion(
+                        .failure(
+                            APIFailure(
+                                status: 404, summary: "cannot \(verb) '\(key)'",
+                                why: "its template was deleted, and the key is now forgotten too",
+                                next: "apply the template again", exit: .unknownKey)))
+                }
                 let old = record?.shouldRun == false ? record?.token : nil
                 self.startTemplateKey(key, above: old ?? 0, wait: wait, completion)
             }

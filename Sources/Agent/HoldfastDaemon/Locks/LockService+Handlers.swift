@@ -13,14 +13,6 @@ extension LockService {
                 guard try body.id != nil || request.access.allowsLockName(key, for: peer) else {
                     return request.failWithoutGrant()
                 }
-                // The lock would keep the template from starting that key.
-                guard request.access.mayWrite(peer) || self.node.cache.template(of: key) == nil
-                else {
-                    throw APIFailure(
-                        status: 403, summary: "cannot lock '\(key)'",
-                        why: "the name belongs to a stored template", next: "choose another name",
-                        exit: .notPermitted)
-                }
                 func lock() {
                     request.streamLines {
                         self.lock(
@@ -28,9 +20,25 @@ extension LockService {
                     }
                 }
                 guard body.id == nil else { return lock() }
-                admission.admit(
-                    .lock(self.node.cache.keys[key]?.record), for: request,
-                    else: "cannot lock '\(key)'", lock)
+                let summary = "cannot lock '\(key)'"
+                func admit() {
+                    // The lock would keep the template from starting that key.
+                    guard request.access.mayWrite(peer) || self.node.cache.template(of: key) == nil
+                    else {
+                        return request.fail(
+                            APIFailure(
+                                status: 403, summary: summary,
+                                why: "the name belongs to a stored template",
+                                next: "choose another name", exit: .notPermitted))
+                    }
+                    admission.admit(
+                        .lock(self.node.cache.keys[key]?.record), for: request, else: summary, lock)
+                }
+                guard let template = key.storedTemplate, !self.node.cache.isComplete else {
+                    return admit()
+                }
+                // Without a quorum, the request waits like any other.
+                self.node.request(.read(template)) { _ in admit() }
             }
         }
         router.handle(.confirmLock) {

@@ -373,7 +373,7 @@ package final class LogCollector: Sendable {
     ///
     /// - Parameters:
     ///   - jobs: The keys of all jobs that exist.
-    ///   - count: The number of the newest such logs that are kept.
+    ///   - count: The number of the newest such logs that are kept, of instances and of other jobs.
     ///   - ages: Younger logs are always kept, and older ones never.
     func deleteLogs(except jobs: [Key], keeping count: Int, ages: Range<Duration>) {
         var kept = Set(jobs.map { Self.fileName(of: $0.text) })
@@ -382,12 +382,17 @@ package final class LogCollector: Sendable {
         let orphans = self.fileNames.filter { !kept.contains($0) }.map { name in
             let files = LogFileSet(directory: self.directory, name: name)
             let written = (files.identity(0) ?? files.identity(1))?.modificationTime[0] ?? 0
-            return (files: files, age: Duration.seconds(now - written))
+            return (
+                files: files, age: Duration.seconds(now - written), isInstance: name.contains("@")
+            )
         }
-        for (rank, log) in orphans.sorted(by: { $0.age < $1.age }).enumerated()
-        where log.age >= (rank < count ? ages.upperBound : ages.lowerBound) {
-            log.files.remove()
-            self.statistics.recordProgress()
+        // Callers can end any number of a template's keys, which must not displace the other logs.
+        for logs in Dictionary(grouping: orphans, by: \.isInstance).values {
+            for (rank, log) in logs.sorted(by: { $0.age < $1.age }).enumerated()
+            where log.age >= (rank < count ? ages.upperBound : ages.lowerBound) {
+                log.files.remove()
+                self.statistics.recordProgress()
+            }
         }
     }
 

@@ -41,6 +41,8 @@ struct SharedSocketAccess: JobPortListeners.SharedSocketPolicy {
         }
     }
 
+    func user(of socket: CInt) -> UInt32? { APIClientIdentity.of(socket: socket)?.userID }
+
     private static func noGrant(_ key: Key, _ userID: UInt32) -> APIFailure {
         let item = YAMLWriter.inlineScalar(key.storedTemplate.map { "\($0)*" } ?? key.text)
         return APIFailure(
@@ -63,6 +65,11 @@ struct SharedSocketAccess: JobPortListeners.SharedSocketPolicy {
                     why: "the permissions of the job's socket deny access to your user",
                     next: "connect as the job's user, or set 'group' or 'mode' under 'socket' in "
                         + "the jobs file", exit: .notPermitted)
+            case .tooManyConnections(let limit):
+                APIFailure(
+                    status: 503, summary: "cannot connect",
+                    why: "your user already has \(limit) connections to jobs on this host",
+                    next: "close some, or raise the agent's limit of open files", exit: .temporary)
             case .timedOut(let key):
                 APIFailure(
                     status: 424, summary: KeyLocator.summary(key),

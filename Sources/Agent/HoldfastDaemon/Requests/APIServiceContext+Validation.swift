@@ -16,6 +16,7 @@ extension APIServiceContext {
             if job.queue == nil, self.node.cache.tasks[key]?.isDone == false {
                 why = "a queue with this name still has tasks"
             }
+            if let failure = self.templateConflict(of: key, job) { return failure }
             if let why {
                 return APIFailure(
                     status: 409, summary: "cannot apply job '\(key)'", why: why,
@@ -36,6 +37,30 @@ extension APIServiceContext {
             .compactMap { key in cache.keys[key]?.record.mark?.target?.spec.map { (key, $0) } }
         return self.portConflict(of: jobs, staged) ?? self.addressConflict(of: jobs, staged)
             ?? self.sequenceKindConflict(in: jobs)
+    }
+
+    /// Returns an error if a stored template and a declared job would share a name (C38).
+    private func templateConflict(of key: Key, _ job: JobSpec) -> APIFailure? {
+        guard let name = key.template else { return nil }
+        let (cache, why, target): (ClusterCache, String, Key)
+        cache = self.node.cache
+        if job.maxInstances != nil {
+            guard let other = cache.index.pools[name]?.all.first(where: { $0 != name }) else {
+                return nil
+            }
+            (why, target) = ("a stored template cannot have the instance '\(other)'", name)
+        } else if cache.keys[name]?.record.isTemplate == true, key != name {
+            (why, target) = ("the name belongs to the stored template '\(name)'", name)
+        } else if cache.keys[key]?.record.isTemplateKey == true {
+            (why, target) = ("it is a key of the deleted template '\(name)'", key)
+        } else {
+            return nil
+        }
+        return APIFailure(
+            status: 409, summary: "cannot apply job '\(key)'", why: why,
+            next:
+                "choose another name, or first run 'holdfast delete \(shell: target)'; nothing was changed",
+            exit: .badData)
     }
 
     /// Returns an error if a job has a setting that the release of another host does not know.

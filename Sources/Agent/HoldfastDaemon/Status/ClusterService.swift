@@ -184,6 +184,9 @@ final class ClusterService {
             }
             // A frozen lock holder does not count as a paused job.
             let isHeld = cached.record.lock != nil && phase == .frozen
+            if cached.record.isTemplate {
+                jobs.running += cache.templateKeys[key]?.runningCount ?? 0
+            }
             Self.count(isHeld ? .locked : .init(phase: phase, hasFailure: hasFailure), in: &jobs)
             guard hasFailure || builder.warning(cached.record) != nil else { continue }
             if let last = cached.record.lastOutcome, Self.hasNotableCause(last) {

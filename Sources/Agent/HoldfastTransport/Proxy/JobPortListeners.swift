@@ -89,6 +89,9 @@ package final class JobPortListeners {
 
         /// Returns the line that tells a client why it was refused.
         func reply(for refusal: Refusal) -> [UInt8]
+
+        /// Returns the ID of a client's user.
+        func user(of socket: CInt) -> UInt32?
     }
 
     package enum Admission: Sendable {
@@ -103,6 +106,8 @@ package final class JobPortListeners {
         case invalidKey
         case deniedBySocket(Key)
         case timedOut(Key)
+        /// The client's user already has this many connections.
+        case tooManyConnections(Int)
     }
 
     package let proxy: PortProxy
@@ -112,6 +117,8 @@ package final class JobPortListeners {
     /// The companions of the sockets that are open.
     private var companions: [Binding: Binding] = [:]
     private var errors: [Binding: String] = [:]
+    /// The number of connections that each user has to the shared socket.
+    private var sharedCounts: [UInt32?: Int] = [:]
 
     package init(_ proxy: PortProxy, sockets: Listeners) {
         self.proxy = proxy
@@ -207,6 +214,19 @@ package final class JobPortListeners {
     {
         self.listen(at: address) { channel in
             try PassedDescriptorDefense.protectReads(of: channel)
+            let user = try channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(
+                of: CInt.self, policy.user)?.flatMap(\.self)
+            // One user gets half of the clients' descriptors, and so cannot shut the others out.
+            let limit = self.proxy.budget.descriptorQuarter
+            guard self.sharedCounts[user, default: 0] < limit else {
+                return channel.eventLoop.execute {
+                    Self.refuse(channel, policy.reply(for: .tooManyConnections(limit)))
+                }
+            }
+            self.sharedCounts[user, default: 0] += 1
+            channel.closeFuture.assumeIsolated().whenComplete { _ in
+                self.sharedCounts[user] = self.sharedCounts[user].flatMap { $0 > 1 ? $0 - 1 : nil }
+            }
             try channel.pipeline.syncOperations.addHandler(
                 ProxyJobKeyReader { line in
                     let isFramed = !line.hasSuffix("\traw")

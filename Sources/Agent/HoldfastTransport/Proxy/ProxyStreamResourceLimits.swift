@@ -39,7 +39,7 @@ final class ProxyStreamResourceLimits {
     /// A quarter of the process's file descriptor limit.
     ///
     /// Client sockets may use two quarters, and job sockets one more.
-    private let descriptorQuarter = sysconf(CInt(_SC_OPEN_MAX)) / 4
+    let descriptorQuarter = sysconf(CInt(_SC_OPEN_MAX)) / 4
     /// The endpoints that hold more credit than the initial window.
     private var senders: [ObjectIdentifier: ProxySocketEndpoint] = [:]
     private var isReclaimScheduled = false

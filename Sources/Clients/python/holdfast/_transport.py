@@ -68,7 +68,8 @@ def connect_by_key(api_path: str, key: str, timeout: float | None) -> socket.soc
         connection.settimeout(timeout)
         try:
             _dial(connection, path, lambda: False)
-            connection.sendall(key.encode() + b"\traw\n", socket.MSG_NOSIGNAL)
+            with contextlib.suppress(BrokenPipeError):  # The refusal has already arrived.
+                connection.sendall(key.encode() + b"\traw\n", socket.MSG_NOSIGNAL)
             # The job's first bytes follow the reply, and must stay in the socket.
             reply = connection.recv(1)
             if reply == b"\n":

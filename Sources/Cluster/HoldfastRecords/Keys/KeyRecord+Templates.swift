@@ -71,7 +71,7 @@ extension KeyRecord {
         // The guard has refused the token, so the same start continues with a higher one.
         case .none where last.termination == .neverStarted && last.cause == .spontaneous: break
         case .failed:
-            // mutant c38RestartNeedsCaller: ()
+            // mutant c38RestartNeedsCaller: true
             self.job?.isWanted = false
         case .succeeded where !holder.isReady:
             // It has served nobody, so its caller would otherwise start it again and again.
@@ -79,7 +79,7 @@ extension KeyRecord {
             self.restarts = min(self.restarts + 1, 1_000_000)
             self.job?.isWanted = false
         case .succeeded, .interrupted, .none:
-            // mutant c38EndedKeyIsForgotten: self.job?.stopForUser()
+            // mutant c38EndedKeyIsForgotten: do { self.job?.stopForUser(); return }
             self.forgetJob()
         }
     }

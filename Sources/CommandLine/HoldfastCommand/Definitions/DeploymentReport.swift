@@ -209,6 +209,7 @@ extension KeyDocument {
         case .starting: self.host.map { "starting on \($0)" }
         case .stopped where self.last?.cause == .idle:
             "ran on \(self.last?.host ?? "?") until its idle timeout"
+        case .stopped where self.isTemplate: "stays stopped"
         case .stopped: self.reason.map { "not started: \($0)" } ?? "stays stopped"
         case .finished:
             self.last.map { "has finished: \(Formatting.outcome($0))" } ?? "has finished"

@@ -118,7 +118,13 @@ struct LogsCommand: ParsableCommand {
         let isSingleJob = self.patterns.count == 1 && self.patterns[0].isLiteral
         let width = keys.map(\.text.count).max() ?? 0
         let printers = try keys.compactMap { key -> LogPrinter? in
-            var history = try RunHistoryTable(of: key, client, withTicks: self.at != nil)
+            var history = RunHistoryTable(nil, nil, nil)
+            do throws(APIFailure) {
+                history = try RunHistoryTable(of: key, client, withTicks: self.at != nil)
+            } catch {
+                // A log can outlive its job. If there is none, its request fails in the same way.
+                guard error.status == 404, self.token == nil, self.at == nil else { throw error }
+            }
             if !isSingleJob { history.formatter = .local }
             guard let query = try self.makeQuery(history) else { return nil }
             if self.times || query.filter.isRestrictive { history.formatter.printZoneNotice() }
@@ -156,8 +162,8 @@ struct LogsCommand: ParsableCommand {
         for pattern in self.patterns {
             var found = pattern.isLiteral ? [pattern.prefix] : []
             if found.isEmpty {
-                try client.forEachPage(matching: pattern) {
-                    found += $0.filter { $0.lock == nil }.map(\.key)
+                try client.forEachPage(matching: pattern, includesTemplateKeys: true) {
+                    found += $0.filter { $0.lock == nil && !$0.isTemplate }.map(\.key)
                 }
             }
             guard !found.isEmpty else {

@@ -45,6 +45,10 @@ struct HistoryCommand: ParsableCommand {
         let document = try? client.wait { try await $0.describe(self.key.text, stale: true) }
         let runHistory = RunHistoryTable(document, list, history)
         guard !runHistory.rows.isEmpty else {
+            guard document?.isTemplate != true else {
+                return Output.error(
+                    "a template keeps no history; 'holdfast events' has its keys' failures")
+            }
             let noun = history == nil ? "run" : "tick"
             return Output.error("'\(self.key)' has had no \(noun)s yet")
         }

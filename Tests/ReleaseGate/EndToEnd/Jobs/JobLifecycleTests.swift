@@ -160,6 +160,9 @@ extension EndToEndTests {
                 let key = try Key("web")
                 try cluster.apply("  web: {command: [sleep, '1000']}\n")
                 let first = try cluster.waitUntilRunning("web")
+                try MonotonicClock.wait(30, until: "the end of the deployment") {
+                    try cluster.whereis("web", at: hosts[0]).deployment == nil
+                }
 
                 let stopped = try hosts[1].api.send(
                     EndpointRequest(.stopJob, key.text).with(.wait, .seconds(10)))

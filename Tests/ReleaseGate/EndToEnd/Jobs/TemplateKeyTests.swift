@@ -36,7 +36,7 @@ extension EndToEndTests {
         func lifeCycle() throws {
             try Cluster.runFormed(.init(size: 4, voterCount: 3, hasPorts: true)) { cluster in
                 let host = cluster.hosts[3]
-                func expect(_ script: String, status: Int32 = 0, _ text: String = "") throws {
+                func expect(_ script: String, status: Int32 = 0, _ text: String = "\n") throws {
                     try cluster.expectCommand(
                         "(\(script)) 2>&1", at: host, status: status, prints: text)
                 }
@@ -53,6 +53,11 @@ extension EndToEndTests {
                     "holdfast stop c@5 && echo | holdfast connect c@5", status: 3, "it is stopped")
                 try expect("holdfast ps --failed", status: 1, "2 running, 1 failed, 1 stopped")
                 try expect("holdfast ps | wc -l; holdfast ps c@ | wc -l", "2\n6")
+                try expect("holdfast logs 'c@*'", "c@3   | hello from c@3")
+                try expect("holdfast status --json | tr -d ' '", #""running":2"#)
+                try expect(
+                    "printf 'version: 1\\njobs: {c@1: {command: [sleep, \"9\"], port: {}}}' | holdfast apply --set x -",
+                    status: 65, "belongs to the stored template")
                 try expect("holdfast get c@", "max_instances: 3")
 
                 try Self.write(version: 2, in: cluster)
@@ -70,8 +75,11 @@ extension EndToEndTests {
                 try expect("holdfast stop c@ && holdfast ps c@ | wc -l", "2")
                 try expect("echo | holdfast connect c@1", status: 3, "its template is stopped")
                 try expect("holdfast start c@ && echo | holdfast connect c@1", "c@1 v1")
-                try expect("holdfast delete c@ && holdfast ps", "no jobs")
-                try expect("! holdfast events | grep 'c@2'")
+                try expect(
+                    "holdfast stop c@6 && holdfast delete c@ && holdfast start c@6", status: 4,
+                    "its template was deleted")
+                try expect("holdfast ps", "no jobs")
+                try expect("holdfast events | grep -c 'c@2'", status: 1, "0")
             }
         }
     }

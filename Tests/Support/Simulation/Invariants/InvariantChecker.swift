@@ -271,7 +271,8 @@ struct InvariantChecker: Sendable {
         unchanged.job = before.job
         unchanged.dropCopiedDefinition()
         if record.lastRequest == before.lastRequest, record.job != unchanged.job,
-            record.mark == before.mark, !before.isTemplateKey || before.holder == nil
+            record.mark == before.mark,
+            !before.isTemplateKey || before.holder == nil && before.token == record.token
         {
             self.fail(.linearizable, "\(key) was changed again by the same request")
         }
