@@ -16,7 +16,7 @@ final class DeletedJobLogCleaner {
 
     private let context: APIServiceContext
     private var nextCleanup = NIODeadline.distantPast
-    /// The number of logs after the last cleanup.
+    /// The number of logs after the last cleanup, or 0 if that had to leave too many.
     private var logCount = 0
 
     init(_ context: APIServiceContext) { self.context = context }
@@ -44,8 +44,9 @@ final class DeletedJobLogCleaner {
             )
             self.nextCleanup = node.loop.now + .hours(1)
             logs.loop.submit {
-                logs.deleteLogs(except: jobs, keeping: Self.retainedCount, ages: Self.ages)
-                return logs.fileNames.count
+                let hasMore = logs.deleteLogs(
+                    except: jobs, keeping: Self.retainedCount, ages: Self.ages)
+                return hasMore ? 0 : logs.fileNames.count
             }.hop(to: node.loop).assumeIsolated().whenSuccess { self.logCount = $0 }
         }
     }

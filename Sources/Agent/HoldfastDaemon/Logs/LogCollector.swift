@@ -375,7 +375,9 @@ package final class LogCollector: Sendable {
     ///   - jobs: The keys of all jobs that exist.
     ///   - count: The number of the newest such logs that are kept, of instances and of other jobs.
     ///   - ages: Younger logs are always kept, and older ones never.
-    func deleteLogs(except jobs: [Key], keeping count: Int, ages: Range<Duration>) {
+    /// - Returns: Whether some logs were kept only because they are young.
+    @discardableResult
+    func deleteLogs(except jobs: [Key], keeping count: Int, ages: Range<Duration>) -> Bool {
         var kept = Set(jobs.map { Self.fileName(of: $0.text) })
         kept.formUnion(self.state.value.writers.keys.map { Self.fileName(of: $0.text) })
         let now = time(nil)
@@ -387,13 +389,15 @@ package final class LogCollector: Sendable {
             )
         }
         // Callers can end any number of a template's keys, which must not displace the other logs.
-        for logs in Dictionary(grouping: orphans, by: \.isInstance).values {
+        let groups = Dictionary(grouping: orphans, by: \.isInstance).values
+        for logs in groups {
             for (rank, log) in logs.sorted(by: { $0.age < $1.age }).enumerated()
             where log.age >= (rank < count ? ages.upperBound : ages.lowerBound) {
                 log.files.remove()
                 self.statistics.recordProgress()
             }
         }
+        return groups.contains { $0.count { $0.age < ages.lowerBound } > count }
     }
 
     /// Returns the log file name for a key.

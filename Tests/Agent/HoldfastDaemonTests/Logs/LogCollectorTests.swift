@@ -27,7 +27,7 @@ struct LogCollectorTests {
         func delete(keeping count: Int) throws -> [String] {
             let (collector, jobs) = (fixture.collector, [try Key("a/b")])
             try fixture.loop.submit {
-                collector.deleteLogs(
+                _ = collector.deleteLogs(
                     except: jobs, keeping: count, ages: .seconds(30) ..< .seconds(600))
             }.wait()
             return fixture.fileNames.filter { !$0.hasPrefix(".") }.map { String($0.dropLast(4)) }
