@@ -57,17 +57,21 @@ enum TemplateKeyBenchmark {
         try Self.ask(connection, request)
     }
 
-    /// Returns the processor time of the whole machine for each of `count` calls, in milliseconds.
-    private static func cost(of count: Int, _ body: (Int) throws -> Void) throws -> Double {
-        func busySeconds() throws -> Double {
-            let ticks = try ProcessMetrics.read("/proc/stat").prefix { $0 != "\n" }
-                .split(separator: " ").compactMap { Double($0) }
-            return [0, 1, 2, 5, 6].reduce(0) { $0 + ticks[$1] }
-                / Double(sysconf(Int32(_SC_CLK_TCK)))
-        }
-        let before = try busySeconds()
+    /// Returns the processor time that the whole machine has used, in seconds.
+    private static func busySeconds() throws -> Double {
+        let ticks = try ProcessMetrics.read("/proc/stat").prefix { $0 != "\n" }
+            .split(separator: " ").compactMap { Double($0) }
+        return [0, 1, 2, 5, 6].reduce(0) { $0 + ticks[$1] } / Double(sysconf(Int32(_SC_CLK_TCK)))
+    }
+
+    /// Returns the processor time that each of `count` calls adds to `idle` processors, in milliseconds.
+    private static func cost(of count: Int, idle: Double = 0, _ body: (Int) throws -> Void) throws
+        -> Double
+    {
+        let (before, start) = (try Self.busySeconds(), BenchmarkClock.now())
         for index in 0..<count { try body(index) }
-        return try (busySeconds() - before) * 1000 / Double(count)
+        return try (Self.busySeconds() - before - idle * (BenchmarkClock.now() - start)) * 1000
+            / Double(count)
     }
 
     /// Returns the cost of starting and asking the worker without Holdfast, and of asking it again.
@@ -106,10 +110,13 @@ enum TemplateKeyBenchmark {
             for index in alive..<count { try Self.ask("key@alive\(index)", "y", at: sockets[0]) }
             alive = count
             BenchmarkClock.sleep(5)
-            let cold = try Self.cost(of: 900) {
+            // Some kernels keep scanning the memory of all processes, which no start has caused.
+            let idle = try Self.cost(of: 1) { _ in BenchmarkClock.sleep(20) } / 20_000
+            report.add("\(count) keys alive: the idle machine, of one processor", idle * 100, "%")
+            let cold = try Self.cost(of: 900, idle: idle) {
                 try Self.ask("key@cold\(count)-\($0)", "x", at: sockets[$0 % 3])
             }
-            let warm = try Self.cost(of: 6000) {
+            let warm = try Self.cost(of: 6000, idle: idle) {
                 try Self.ask("key@alive\($0 % 10)", "y", at: sockets[$0 % 3])
             }
             costs.append(cold)
