@@ -137,6 +137,10 @@ extension JobService {
                 key, why: "it runs at most once ('restart: never'), so it would not start again",
                 next: "set 'restart: on-host-loss' if it may, or \(place)")
         }
+        if record.countsAsLoad, !record.isMovable {
+            return Self.moveError(
+                key, why: "it is a migration, which must not be interrupted", next: place)
+        }
         if !job.isWanted { return Self.moveError(key, why: "it is stopped", next: start) }
         guard record.idleReason == .finished else { return nil }
         return Self.moveError(key, why: "it has finished", next: start)
