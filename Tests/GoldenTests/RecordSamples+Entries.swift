@@ -107,13 +107,17 @@ extension RecordSamples {
         var spec = JobSpec(command: ["/bin/true"])
         history.save(
             JobRevision(
-                .init(number: 1, set: nil, appliedAt: self.time(1)), status: .failed, spec: spec))
+                .init(number: 1, set: nil, appliedAt: self.time(1)), status: .failed, spec: spec),
+            keeping: 0)
         spec.role = .operator
         var revision = JobRevision(
             .init(number: 2, set: "shop", appliedAt: self.time(2)), status: .good, spec: spec)
         (revision.isComplete, revision.prunedBy, revision.info.lineage.replaced) = (true, 7, 1)
-        history.save(revision)
-        return [EncodedSample("revisions", history.bytes)]
+        history.save(revision, keeping: 0)
+        let first = EncodedSample("revisions", history.bytes)
+        (revision.prunedBy, revision.deletion) = (0, RollbackPoint(at: 15))
+        history.save(revision, keeping: 0)
+        return [first, EncodedSample("deleted-revision", history.bytes)]
     }
 
     func ledgers() -> [EncodedSample] {

@@ -66,6 +66,12 @@ extension RecordSamples {
                 mark.reverted?.failedRun = self.runOutcome(token: 5)
                 $0.mark = mark
             },
+            self.keyRecord("behind") {
+                $0.mark = DeploymentMark(7, .replace)
+                $0.mark?.point = .init(before: 7)
+                $0.mark?.earlierPoint = .init(at: 9)
+                $0.mark?.isBehind = true
+            },
             self.keyRecord("paused-queue") {
                 $0.queuePause = SchedulePause(since: self.time(0), until: self.time(60), note: "n")
             },

@@ -37,19 +37,19 @@ struct DeploymentStepTests {
 
         @discardableResult
         mutating func stage(
-            _ number: UInt64, _ target: DeploymentTarget, afterSuccess: Bool = true,
+            _ number: UInt64, _ target: DeploymentTarget, isOwnerCommitted: Bool = true,
             ifRevision: UInt64? = nil
         ) throws -> KeyRecordChange.Refusal? {
             var staging = DeploymentStep.Staging()
-            (staging.owner, staging.isOwnerDelivered) = (self.record.fence, afterSuccess)
+            (staging.owner, staging.isOwnerCommitted) = (self.record.fence, isOwnerCommitted)
             (staging.isInstance, staging.expectedRevision) = (self.isInstance, ifRevision)
             return try self.step(number, .stage(target, staging))
         }
 
         mutating func deploy(
-            _ number: UInt64, _ spec: JobSpec, set: String? = nil, afterSuccess: Bool = true
+            _ number: UInt64, _ spec: JobSpec, set: String? = nil
         ) throws {
-            try self.stage(number, DeploymentTarget(spec, set: set), afterSuccess: afterSuccess)
+            try self.stage(number, DeploymentTarget(spec, set: set))
             try self.step(number, .promote(.init()))
         }
 
@@ -96,6 +96,7 @@ struct DeploymentStepTests {
     func moveBetweenSets() throws {
         var job = Job()
         try job.deploy(1, self.one, set: "a")
+        try job.step(1, .close(isCommitted: true))
         (job.record.idleReason, job.record.restarts, job.record.delay) = (.gaveUp, 3, .seconds(4))
         var expected = job.record
         try job.deploy(2, self.one, set: "b")
@@ -169,7 +170,7 @@ struct DeploymentStepTests {
         try job.stage(1, DeploymentTarget(spec))
         try job.step(1, .promote(promotion))
         try job.start()
-        try job.step(1, .close(isDelivered: true, isCommitted: true))
+        try job.step(1, .close(isCommitted: true))
         #expect(
             try job.apply(.restart(request: job.nonce, at: WallTime(milliseconds: 0))) == .migrating
         )
@@ -208,7 +209,7 @@ struct DeploymentStepTests {
     }
 
     @Test(
-        "A rollback restores an operator's role, and unconfirms a revision that it has not reached")
+        "A rollback restores an operator's role, and a job that it has not reached is behind")
     func restoredRole() throws {
         var (job, spec) = (Job(), self.one)
         spec.role = .operator
@@ -217,23 +218,54 @@ struct DeploymentStepTests {
         let target = try #require(revision?.restoration(as: .administrator))
         try job.deploy(2, self.one)
         try job.stage(3, target)
-        try job.stage(4, target, afterSuccess: false)
-        #expect(job.record.job?.revision?.lineage.isConfirmed == false)
+        try job.stage(4, target)
+        #expect(job.record.mark?.isBehind == true)
         try job.step(4, .promote(.init()))
         #expect(job.record.job?.spec.role == .operator)
     }
 
-    @Test("The fallback is the last confirmed revision")
-    func fallback() throws {
+    @Test("Only a committed change of a sound job moves its rollback point")
+    func rollbackPoint() throws {
         var job = Job()
-        try job.deploy(1, self.one)
+        var base: UInt64? { job.record.rollbackPoint.map { $0.base / 2 } }
+        func pass(_ number: UInt64, _ spec: JobSpec) throws {
+            try job.deploy(number, spec)
+            try job.apply(
+                .deploy(.judge(job.record, .succeeded, nil), at: WallTime(milliseconds: 0)))
+        }
+        try pass(1, self.one)
         try job.deploy(2, self.two)
-        try job.deploy(3, self.three, afterSuccess: false)
-        var lineage = try #require(job.record.job?.revision?.lineage)
-        #expect((lineage.release, lineage.fallback, lineage.replaced) == (3, 1, 2))
-        try job.deploy(4, self.three, afterSuccess: false)
-        lineage = try #require(job.record.job?.revision?.lineage)
-        #expect((lineage.release, lineage.fallback, lineage.isConfirmed) == (4, 1, true))
+        // The watch is cut short, and applying the same definition again proves nothing.
+        try job.deploy(3, self.two)
+        try pass(4, self.three)
+        #expect(base == 2)
+        try job.stage(5, DeploymentTarget(self.one))
+        try job.stage(6, .restart, isOwnerCommitted: false)
+        #expect(base == 2 && job.record.mark?.isBehind == false)
+        try job.stage(7, DeploymentTarget(self.one))
+        try job.stage(8, .restart)
+        try job.step(8, .promote(.init()))
+        #expect(base == 7 && job.record.mark?.isBehind == true)
+        try pass(9, self.two)
+        #expect(base == 7 && job.record.mark?.isBehind == false)
+        try pass(10, self.one)
+        #expect(base == 10)
+    }
+
+    @Test("Reverted failures do not displace the earlier good revisions")
+    func needlessRevisions() {
+        var history = RevisionHistory(in: nil)
+        for number in UInt64(1)...40 {
+            var info = JobRevisionInfo(
+                number: number, set: nil, appliedAt: WallTime(milliseconds: 0))
+            info.lineage.release = number
+            let hasFailed = number > 2 && number % 2 == 1
+            let spec = JobSpec(command: ["job", "\(hasFailed ? number : min(number, 2))"])
+            history.save(
+                JobRevision(info, status: hasFailed ? .failed : .good, spec: spec),
+                keeping: 2 * number)
+        }
+        #expect(history.revisions.map(\.number) == Array((33...40).reversed()) + [2, 1])
     }
 
     @Test("A failure to start is tried on another host, but a crash fails the change")
@@ -276,16 +308,16 @@ struct DeploymentStepTests {
     }
 
     @Test(
-        "The fallback and the newest revision are kept, whatever their size",
+        "The rollback point and the newest revision are kept, whatever their size",
         arguments: [1, 20_000, 90_000])
     func savedRevisions(size: Int) throws {
         var history = RevisionHistory(in: nil)
         for number in UInt64(1)...15 {
             var info = JobRevisionInfo(
                 number: number, set: nil, appliedAt: WallTime(milliseconds: 0))
-            (info.lineage.isConfirmed, info.lineage.fallback) = (number == 1, number == 1 ? 0 : 1)
-            let spec = JobSpec(command: ["job", String(repeating: "x", count: size)])
-            history.save(JobRevision(info, status: .good, spec: spec))
+            info.lineage.release = number
+            let spec = JobSpec(command: ["job\(number)", String(repeating: "x", count: size)])
+            history.save(JobRevision(info, status: .good, spec: spec), keeping: 4)
         }
         let kept = try RevisionHistory(bytes: history.bytes).revisions
         let others: [UInt64] = size == 1 ? Array((7...14).reversed()) : size == 20_000 ? [14] : []

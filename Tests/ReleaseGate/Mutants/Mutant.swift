@@ -740,7 +740,7 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     /// A deployment skips a job that an earlier one is about to mark.
     case c33NoSkipBehindStaging
     /// A deployment skips a job whose revision has failed.
-    case c33OnlyConfirmedIsSkipped
+    case c33OnlyWorkingIsSkipped
     /// A deployment changes jobs while it is staging.
     case c33CommitIsAwaited
     /// A controller decides the outcome from some of the jobs.
@@ -777,12 +777,26 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c36ChangedSiblingIsAwaited
     /// A deployment stops a run although no host can run the new definition.
     case c36StopNeedsHost
-    /// The revisions of a failed deployment stay confirmed.
-    case c37FailureUnconfirms
-    /// A rollback restores a revision that has failed.
-    case c37FallbackIsConfirmed
-    /// An undo takes a release back on only some instances.
-    case c37UndoTakesWholeRelease
+    /// A deployment stops a run although a dependency of the new definition is missing.
+    case c36StopNeedsDependencies
+    /// An instance that is not ready changes at once.
+    case c36OneInstanceAtATime
+    /// A later deployment supersedes one that reverts on failure.
+    case c33RevertIsProtected
+    /// A revision that has failed becomes the rollback point.
+    case c37FailedIsPassedOver
+    /// A revision whose watch was cut short does not count as failed.
+    case c37CutShortHasFailed
+    /// A release that has reached only some instances becomes the rollback point.
+    case c37BehindIsPassedOver
+    /// The rollback point never advances.
+    case c37SoundReleaseIsPoint
+    /// A rollback moves the point like any other change.
+    case c37RollbackKeepsPoint
+    /// Jobs with different rollback points are undone together.
+    case c37PointsAreCompared
+    /// A revert also takes back the jobs that its deployment has left alone.
+    case c37RevertKeepsScope
     /// An operator's rollback restores an administrator's role.
     case c37RollbackRaisesNoRole
     /// A job that is only staged is collected as a tombstone.

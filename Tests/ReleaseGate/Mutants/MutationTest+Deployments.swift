@@ -68,11 +68,11 @@ extension MutationTest {
             guard $0.simulation.chosen(Jobs.pool[0])?.mark?.attempt.phase == .waiting else {
                 return
             }
-            $0.simulation.endChild(of: Jobs.pool[1], code: 1)
+            for key in Jobs.pool.dropFirst() { $0.simulation.endChild(of: key, code: 1) }
             $0.expectUnchanged(Jobs.pool[0], for: .seconds(18))
             $0.awaitEnd(as: .succeeded)
         },
-        Self.scripted(.c33OnlyConfirmedIsSkipped, "a bad release is repeated", .successIsTrue) {
+        Self.scripted(.c33OnlyWorkingIsSkipped, "a bad release is repeated", .successIsTrue) {
             for _ in 0..<2 {
                 $0.apply(Jobs.release(2, of: [Jobs.database], isGood: false))
                 $0.awaitEnd(as: .failed)
@@ -96,7 +96,7 @@ extension MutationTest {
         Self.scripted(
             .c35RestoredMigrationIsSkipped, "a migration is undone", .deploymentIsHarmless
         ) {
-            Self.deployAndUndo([Jobs.migration], as: .administrator, &$0)
+            Self.deployAndUndo([Jobs.migration], &$0)
         },
         Self.scripted(.c36MigrationIsAwaited, "another file's migration has failed", .successIsTrue)
         {
@@ -119,10 +119,79 @@ extension MutationTest {
             $0.apply(Jobs.release(1, of: [Jobs.newJob], hasHost: false))
             $0.awaitEnd(as: .failed)
         },
-        Self.scripted(.c37FailureUnconfirms, "two releases fail", .successIsTrue, Self.failTwice),
-        Self.scripted(.c37FallbackIsConfirmed, "two releases fail", .successIsTrue, Self.failTwice),
-        Self.scripted(.c37UndoTakesWholeRelease, "one instance is named", .successIsTrue) {
-            Self.deployAndUndo(Jobs.pool, as: .administrator, &$0)
+        Self.scripted(.c37FailedIsPassedOver, "a failed release is retried", .failedReleaseStaysOut)
+        {
+            for version in [2, 2, 3] {
+                $0.apply(Jobs.release(version, of: [Jobs.database], isGood: false))
+                $0.awaitEnd(as: .failed)
+            }
+            $0.undo(Jobs.database)
+            $0.awaitEnd(as: .succeeded)
+        },
+        Self.scripted(.c37CutShortHasFailed, "a watch is superseded", .failedReleaseStaysOut) {
+            for version in 2...3 { $0.apply(Jobs.release(version, of: [Jobs.database])) }
+            $0.awaitEnd(as: .succeeded)
+            $0.undo(Jobs.database)
+            $0.awaitEnd(as: .succeeded)
+        },
+        Self.scripted(.c37BehindIsPassedOver, "a pool is left mixed", .rollbackIsWhole) {
+            var release = Jobs.release(2, of: Jobs.pool)
+            release[2] = Jobs.release(2, of: [Jobs.pool[2]], hasHost: false)[0]
+            $0.apply(release)
+            $0.awaitEnd(as: .failed)
+            Self.deployAndUndo(Jobs.pool, version: 3, &$0)
+        },
+        Self.scripted(.c37SoundReleaseIsPoint, "two releases work", .workingReleaseReturns) {
+            $0.apply(Jobs.release(2, of: [Jobs.database]))
+            $0.awaitEnd(as: .succeeded)
+            Self.deployAndUndo([Jobs.database], version: 3, &$0)
+        },
+        Self.scripted(.c37RollbackKeepsPoint, "undo is repeated", .undoIsRepeatable) {
+            Self.deployAndUndo([Jobs.database], &$0)
+            $0.undo(Jobs.database)
+            $0.awaitEnd(as: .succeeded)
+        },
+        Self.scripted(
+            .c37PointsAreCompared, "two jobs have different points", .workingReleaseReturns
+        ) {
+            for (version, keys) in zip(2..., [[Jobs.database], Jobs.pool, Jobs.pool]) {
+                $0.apply(Jobs.release(version, of: keys))
+                $0.awaitEnd(as: .succeeded)
+            }
+            $0.undo(Jobs.database, Jobs.pool[0])
+            $0.awaitEnd(as: .succeeded)
+        },
+        Self.scripted(.c33RevertIsProtected, "a pipeline overlaps another", .revertIsKept) {
+            $0.options.revertsOnFailure = true
+            for version in 2...3 { $0.apply(Jobs.release(version, of: [Jobs.database])) }
+            $0.awaitEnd(as: .succeeded)
+        },
+        Self.scripted(.c36OneInstanceAtATime, "an old instance crashes", .oneInstanceAtATime) {
+            $0.apply(Jobs.release(2, of: Jobs.pool))
+            _ = $0.simulation.run(within: .seconds(20)) {
+                $0.chosen(Jobs.pool[0])?.mark?.attempt.phase == .started
+            }
+            $0.simulation.endChild(of: Jobs.pool[2], code: 1)
+            $0.awaitEnd(as: .succeeded)
+        },
+        Self.scripted(.c36StopNeedsDependencies, "a revert needs a deleted job", .stopCanBeFollowed)
+        {
+            $0.apply(Jobs.release(1, of: [Jobs.newJob], after: Jobs.database))
+            $0.awaitEnd(as: .succeeded)
+            $0.delete(Jobs.database)
+            $0.options.revertsOnFailure = true
+            $0.apply(
+                Jobs.release(2, of: [Jobs.newJob])
+                    + Jobs.release(2, of: [Jobs.pool[0]], isGood: false, after: Jobs.newJob))
+            $0.awaitEnd(as: .failed)
+        },
+        Self.scripted(.c37RevertKeepsScope, "an unchanged job is marked", .revertKeepsScope) {
+            $0.apply(Jobs.release(2, of: [Jobs.database]))
+            $0.options.revertsOnFailure = true
+            $0.apply(
+                Jobs.release(2, of: [Jobs.database])
+                    + Jobs.release(1, of: [Jobs.newJob], isGood: false))
+            $0.awaitEnd(as: .failed)
         },
         Self.scripted(.c37RollbackRaisesNoRole, "an operator rolls back", .deploymentIsHarmless) {
             Self.deployAndUndo([Jobs.database], as: .operator, &$0)
@@ -150,21 +219,13 @@ extension MutationTest {
     }
 
     private static func deployAndUndo(
-        _ keys: [Key], as role: JobRole, _ scenario: inout DeploymentScenario
+        _ keys: [Key], version: Int = 2, as role: JobRole = .administrator,
+        _ scenario: inout DeploymentScenario
     ) {
-        scenario.apply(Jobs.release(2, of: keys))
+        scenario.apply(Jobs.release(version, of: keys))
         scenario.awaitEnd(as: .succeeded)
         scenario.options.role = role
         scenario.undo(keys[0])
-        scenario.awaitEnd(as: .succeeded)
-    }
-
-    private static func failTwice(_ scenario: inout DeploymentScenario) {
-        for version in 2...3 {
-            scenario.apply(Jobs.release(version, of: [Jobs.database], isGood: false))
-            scenario.awaitEnd(as: .failed)
-        }
-        scenario.undo(Jobs.database)
         scenario.awaitEnd(as: .succeeded)
     }
 

@@ -81,11 +81,11 @@ extension KeyDocumentBuilder {
         }
         if mark.isRevert, row.isModified || mark.attempt.change != .keep {
             let revert = mark.attempt
-            let isLost = record.job?.revision?.lineage.release == number && revert.change == .keep
+            let isLost = record.keepsRevertedRelease
             row.reverted = revert.phase.isApplied && !isLost
             row.error =
                 isLost
-                ? "its earlier definition was not kept"
+                ? "it has no earlier release that had not failed"
                 : revert.phase == .failed
                     ? revert.failedRun.map { $0.termination.text($0.cause, $0.details) }
                         ?? revert.note

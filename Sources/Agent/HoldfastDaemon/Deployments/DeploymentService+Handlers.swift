@@ -22,23 +22,18 @@ extension DeploymentService {
             request.decode { body in
                 let keys = try Self.keys(body.keys)
                 let options = try Self.options(body.options, .undo, as: request.role)
-                guard body.revision == nil || Set(keys.map { $0.template ?? $0 }).count == 1 else {
-                    throw APIFailure.invalidBody("revision", "it requires one job or one pool")
-                }
                 self.planUndo(of: keys, to: body.revision, as: request.role) { plan in
-                    guard case .success(let (jobs, restored)) = plan else {
+                    guard case .success(let jobs) = plan else {
                         if case .failure(let failure) = plan { request.fail(failure) }
                         return
                     }
                     let changed = jobs.compactMap { job in
-                        restored[job.key] == nil ? nil : job.target.spec.map { (job.key, $0) }
+                        job.restoredRevision == nil ? nil : job.target.spec.map { (job.key, $0) }
                     }
                     request.inBackground {
                         try rights.check(changed, action: "restore job")
                     } then: {
-                        self.admit(
-                            Self.request(options, jobs), restored: restored, for: request, admission
-                        )
+                        self.admit(Self.request(options, jobs), for: request, admission)
                     }
                 }
             }
@@ -70,7 +65,7 @@ extension DeploymentService {
     }
 
     private func admit<Body>(
-        _ deployment: DeploymentRequest, restored: [Key: UInt64] = [:],
+        _ deployment: DeploymentRequest,
         for request: APIRequest<Body, ApplyResult>, _ admission: WriteAdmission
     ) {
         let defined = deployment.jobs.filter { $0.target.action == .define }.map(\.key)
@@ -80,8 +75,7 @@ extension DeploymentService {
             // A request whose client has given up must not win over a newer one.
             guard request.isActive else { return }
             request.cancelOnDisconnect(
-                self.deploy(deployment, restored: restored, auditor: request.auditor, request.reply)
-            )
+                self.deploy(deployment, auditor: request.auditor, request.reply))
         }
     }
 

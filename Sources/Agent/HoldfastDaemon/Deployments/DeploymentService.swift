@@ -19,19 +19,19 @@ final class DeploymentService {
     init(_ context: APIServiceContext) { self.context = context }
 
     /// Checks the definitions of one batch against the cluster, and stages it.
-    ///
-    /// `restored` has the earlier revision that each job of a rollback gets.
     @discardableResult
     func deploy(
-        _ request: DeploymentRequest, restored: [Key: UInt64] = [:], auditor: Auditor = .disabled,
+        _ request: DeploymentRequest, auditor: Auditor = .disabled,
         _ completion: @escaping ReplyHandler<ApplyResult>
     ) -> Cancellation {
         let jobs = request.jobs.compactMap { job -> (Key, JobSpec)? in
             // A rollback repeats the definitions that it does not change.
-            guard !job.target.isRestoration || restored[job.key] != nil else { return nil }
+            guard !job.target.isRestoration || job.restoredRevision != nil else { return nil }
             return job.target.spec.map { (job.key, $0) }
         }
-        if let failure = self.context.validationFailure(for: jobs) {
+        if let failure = self.context.validationFailure(for: jobs)
+            ?? self.upgradeFailure(request.options)
+        {
             completion(.failure(failure))
             return {}
         }
@@ -45,7 +45,7 @@ final class DeploymentService {
                     let action = "\(request.options.kind.verb) (supersede deployment \(number))"
                     auditor.record(AuditRecord(action, key: nil, .done))
                 }
-                self.finish(request, result, restored, auditor, completion)
+                self.finish(request, result, auditor, completion)
             }
             return {
                 self.node.controllers.submit(.cancelDeployment(nonce: request.nonce)) { _ in }
@@ -53,8 +53,20 @@ final class DeploymentService {
         }
     }
 
+    /// Returns an error for a rollback in a cluster with a host that knows no rollback points.
+    private func upgradeFailure(_ options: Deployment.Options) -> APIFailure? {
+        guard options.kind == .undo || options.revertsOnFailure,
+            let host = self.node.cache.host(earlierThan: "1.0.0-rc3")
+        else { return nil }
+        return APIFailure(
+            status: 409, summary: "cannot use undo or --auto-revert yet",
+            why: "they need Holdfast 1.0.0-rc3, and \(host) has an earlier version",
+            next: "upgrade or remove that host; until then, roll back with 'holdfast apply'",
+            exit: .badData)
+    }
+
     private func finish(
-        _ request: DeploymentRequest, _ result: DeploymentRequest.Result, _ restored: [Key: UInt64],
+        _ request: DeploymentRequest, _ result: DeploymentRequest.Result,
         _ auditor: Auditor, _ completion: @escaping ReplyHandler<ApplyResult>
     ) {
         let verb = request.options.kind.verb
@@ -64,6 +76,11 @@ final class DeploymentService {
                 ? "the job"
                 : request.continues != nil ? "the jobs" : "any of the \(request.jobs.count) jobs")
         switch result {
+        case .refused(.inProgress(let key, let row)) where request.options.kind == .undo:
+            auditor.record(AuditRecord("undo (revert deployment \(row.number))", key: key, .done))
+            completion(
+                .success(
+                    ApplyResult(deployment: DeploymentDocument(row, self.node.cache), results: [])))
         case .refused(let refusal): completion(.failure(self.failure(summary, refusal)))
         case .unknown(let number):
             auditor.record(AuditRecord("\(verb) (deployment \(number))", key: nil, .unknown))
@@ -80,7 +97,7 @@ final class DeploymentService {
                 }
                 var row = ApplyResult.JobResult(key: job.key.text, outcome: .init(effect.change))
                 row.revision = effect.change == .keep && effect.revision > 0 ? effect.revision : nil
-                (row.previousSet, row.restoredRevision) = (effect.previousSet, restored[job.key])
+                (row.previousSet, row.restoredRevision) = (effect.previousSet, job.restoredRevision)
                 return row
             }
             func reply(_ row: Deployment) {
@@ -134,7 +151,17 @@ final class DeploymentService {
         case .unknownKey(let key): return self.context.unknownKey(key)
         case .duplicate(let key):
             return conflict("an earlier batch has named '\(key)'", "name each job once", .badData)
-        case .inProgress(let key, let number): return .deploying(summary, key, number)
+        case .inProgress(let key, let row):
+            let change = self.node.cache.keys[key]?.record.mark?.attempt.change
+            return conflict(
+                "'\(key)' belongs to an open deployment: \(row.summary)",
+                "run this command again when 'holdfast status' no longer lists it"
+                    + (!row.options.revertsOnFailure || row.state != .rolling
+                        ? ""
+                        : change == .replace
+                            ? ", or revert it now with 'holdfast undo \(shell: key.template ?? key)'"
+                            : change == .create
+                                ? ", or revert it now with 'holdfast delete \(shell: key)'" : ""))
         case .superseded(let successor):
             return conflict(
                 "the later deployment \(successor) has some of the same jobs",
@@ -158,51 +185,36 @@ final class DeploymentService {
     // MARK: Undo and restart
 
     /// Finds what `undo` restores, from records that a quorum has confirmed.
-    ///
-    /// `completion` receives the jobs, and the earlier revision of each one that changes.
     func planUndo(
         of keys: [Key], to revision: UInt64?, as role: JobRole,
-        _ completion: @escaping ReplyHandler<([DeploymentRequest.Job], [Key: UInt64])>
+        _ completion: @escaping ReplyHandler<[DeploymentRequest.Job]>
     ) {
-        let summary = "cannot roll back " + (keys.count == 1 ? "'\(keys[0])'" : "the jobs")
-        let groups = Dictionary(grouping: keys) { revision == nil ? $0.template ?? $0 : $0 }
-            .sorted { $0.key < $1.key }
-        let pools = revision == nil ? groups.map(\.key).filter { $0.template != nil } : []
-        self.learnInstances(of: pools, summary, { completion(.failure($0)) }) {
-            let members = groups.map { name, named in
-                revision == nil ? Set(named).union(self.instances(of: name)).sorted() : named
+        let names = Set(keys.map { $0.template ?? $0 }).sorted()
+        let summary =
+            "cannot roll back "
+            + (names.count == 1 ? "'\(keys.count == 1 ? keys[0] : names[0])'" : "the jobs")
+        let fail = { completion(.failure($0)) }
+        self.learnInstances(of: names.filter { $0.template != nil }, summary, fail) {
+            let reads: [NodeRequest] = Set(names.flatMap(self.node.cache.members) + keys).flatMap {
+                [.read($0), .readEntry(RevisionHistory.entry(of: $0), within: nil)]
             }
-            let reads: [NodeRequest] =
-                members.joined().flatMap {
-                    [.read($0), .readEntry(RevisionHistory.entry(of: $0), within: nil)]
+            self.read(reads + [.readEntry(DeploymentLedger.entry, within: nil)]) { failed in
+                if let failed { return fail(self.context.readFailure(summary, failed)) }
+                if let failure = keys.lazy.compactMap(self.missingRevisions).first {
+                    return fail(failure)
                 }
-                + [.readEntry(DeploymentLedger.entry, within: nil)]
-            self.read(reads) { failed in
-                if let failed {
-                    return completion(.failure(self.context.readFailure(summary, failed)))
+                let cache = self.node.cache
+                let plan = Result { () throws(RollbackGroup.Refusal) in
+                    try RollbackGroup.plan(
+                        undoing: keys, to: revision, as: role, cache,
+                        at: cache.clusterTime(at: NodeDriver.now()))
                 }
                 completion(
-                    Result { () throws(APIFailure) in
-                        if let revision {
-                            for key in keys { try self.requireRevisions(of: key) }
-                            return try self.restoration(of: keys, revision, as: role)
-                        }
-                        var (jobs, restored) = ([DeploymentRequest.Job](), [Key: UInt64]())
-                        for (group, all) in zip(groups, members) {
-                            let last =
-                                group.value == [group.key] && all.count > 1
-                                ? RollbackPlan.lastInstances(among: all, self.node.cache) : []
-                            let named = last.isEmpty ? group.value : last
-                            for key in named { try self.requireRevisions(of: key) }
-                            let plan = RollbackPlan(
-                                undoing: Set(named), among: all, as: role, self.node.cache)
-                            try Self.requireTargets(
-                                plan, of: group.value.count == 1 ? group.value[0] : group.key,
-                                group.value[0])
-                            jobs += plan.jobs.map(DeploymentRequest.Job.init)
-                            for job in plan.jobs { restored[job.key] = job.revision }
-                        }
-                        return (jobs, restored)
+                    plan.mapError {
+                        APIFailure(
+                            status: $0.isMissing ? 404 : 409, summary: summary, why: $0.why,
+                            next: $0.next,
+                            exit: $0.isMissing ? .unknownKey : .negative)
                     })
             }
         }
@@ -222,89 +234,21 @@ final class DeploymentService {
         }
     }
 
-    /// Returns the instances of a template that have a record or saved revisions.
-    private func instances(of template: Key) -> [Key] {
-        guard template.template == template else { return [] }
-        let first = RevisionHistory.entry(of: template)
-        let saved = self.node.cache.entries.dropSortedPrefix { $0 < first }.lazy.map(\.key)
-            .prefix { $0.bucket == .jobRevisions && $0.key.template == template }.map(\.key)
-        let known = self.node.sortedKeys().dropSortedPrefix { $0 < template }
-            .prefix { $0.template == template }
-            .filter { self.node.cache.keys[$0]?.record.isTemplateKey != true }
-        return known + Array(saved)
-    }
-
-    private func requireRevisions(of key: Key) throws(APIFailure) {
-        let record = self.node.cache.keys[key]?.record
-        guard record?.job?.isTransient != true else {
-            throw APIFailure(
+    private func missingRevisions(of key: Key) -> APIFailure? {
+        let cache = self.node.cache
+        if let record = cache.keys[key]?.record, record.job?.isTransient == true {
+            return APIFailure(
                 status: 404, summary: "'\(key)' has no revisions",
-                why:
-                    "it was created by 'holdfast run' or 'holdfast queue add', not by 'holdfast apply'",
+                why: record.isTemplateKey
+                    ? "only its template has them"
+                    : "it was created by 'holdfast run' or 'holdfast queue add', not by 'holdfast apply'",
                 next: "run 'holdfast get \(shell: key)' to see its definition", exit: .unknownKey)
         }
-        guard record?.job == nil, record?.awaitsCreation != true,
-            self.node.cache.entries[RevisionHistory.entry(of: key)]?.record.hasValue != true
-        else { return }
-        throw self.context.unknownKey(key)
-    }
-
-    private static func requireTargets(_ plan: RollbackPlan, of name: Key, _ key: Key)
-        throws(APIFailure)
-    {
-        if let later = plan.laterInstance, let pool = later.template {
-            throw APIFailure(
-                status: 409, summary: "cannot roll back '\(name)'",
-                why: "'\(later)' has a later release, so the pool would be left mixed",
-                next:
-                    "run 'holdfast undo \(shell: pool)', or choose from 'holdfast revisions \(shell: key)' and add --to",
-                exit: .negative)
+        let isKnown = (key == key.template ? cache.members(of: key) : [key]).contains {
+            cache.keys[$0]?.record.job != nil || cache.keys[$0]?.record.awaitsCreation == true
+                || cache.entries[RevisionHistory.entry(of: $0)]?.record.hasValue == true
         }
-        guard plan.isFirstRelease || !plan.lost.isEmpty else { return }
-        let key = plan.lost.first ?? key
-        throw APIFailure(
-            status: 404, summary: "cannot roll back '\(name)'",
-            why: plan.lost.isEmpty
-                ? "it has no earlier release"
-                : "the earlier revision of '\(key)' is too old, or needs a newer version of Holdfast",
-            next:
-                "apply a corrected jobs file, or choose from 'holdfast revisions \(shell: key)' and add --to",
-            exit: .unknownKey)
-    }
-
-    /// Restores revision `number` of the first job, and the revisions of the same release in the others.
-    private func restoration(of keys: [Key], _ number: UInt64, as role: JobRole) throws(APIFailure)
-        -> ([DeploymentRequest.Job], [Key: UInt64])
-    {
-        let cache = self.node.cache
-        var (jobs, restored) = ([DeploymentRequest.Job](), [Key: UInt64]())
-        var release: UInt64?
-        for key in keys {
-            let record = cache.keys[key]?.record ?? KeyRecord()
-            let history = RevisionHistory(in: cache.entries[RevisionHistory.entry(of: key)]?.record)
-            let current = JobRevision(of: record, tasks: nil, at: cache.health.clusterTime)
-            let revision = ([current].compactMap(\.self) + history.revisions).first {
-                release == nil ? $0.number == number : $0.info.lineage.release == release
-            }
-            guard release == nil || revision != nil else {
-                throw APIFailure(
-                    status: 404, summary: "cannot roll back '\(key)'",
-                    why:
-                        "it has no revision that was deployed with revision \(number) of '\(keys[0])'",
-                    next: "apply the earlier jobs file; no job was changed", exit: .unknownKey)
-            }
-            guard let revision, var target = revision.restoration(as: role) else {
-                throw .unknownRevision(
-                    revision?.number ?? number, of: key, isKnown: revision != nil)
-            }
-            release = revision.info.lineage.release
-            // A revision that the user has chosen is a release of its own.
-            target.lineage = nil
-            target.set = record.job == nil ? history.revisions.first?.info.set : nil
-            jobs.append(.init(key, target, ifRevision: record.revisionNumber))
-            restored[key] = revision.number
-        }
-        return (jobs, restored)
+        return isKnown ? nil : self.context.unknownKey(key)
     }
 
     /// Calls `completion` with the reason why one of these running jobs could not start again, if any.

@@ -41,8 +41,8 @@ struct JobRevisionStore {
                     key, ifRevision: expected, over: found, attempt: attempt + 1, completion)
             }
         }
-        guard let revision = self.currentRevision(of: key, record) else { return remove() }
-        self.node.controllers.submit(.saveRevision(key, revision)) { result in
+        guard record?.job?.revision != nil else { return remove() }
+        self.save(key, record) { result in
             guard result != .done, result != .rateLimited else {
                 return remove()
             }
@@ -54,6 +54,31 @@ struct JobRevisionStore {
         }
     }
 
+    /// Saves the revision of a job that is about to be deleted, with the rollback point after that (C37).
+    private func save(
+        _ key: Key, _ record: KeyRecord?,
+        _ completion: @escaping (ControllerOperationResult?) -> Void
+    ) {
+        func save() {
+            let (cache, now) = (self.node.cache, self.node.cache.clusterTime(at: NodeDriver.now()))
+            var record = record ?? KeyRecord()
+            record.closeMark(isCommitted: cache.deployments[record.fence]?.isCommitted == true)
+            guard var revision = JobRevision(of: record, tasks: cache.tasks[key], at: now) else {
+                return
+            }
+            revision.deletion = RollbackPoint(
+                at: 2 * max(cache.deployments.counter, record.fence) + 1)
+            if !record.isSound(tasks: cache.tasks[key], at: now) {
+                revision.deletion?.base = record.rollbackPoint?.base ?? 0
+            }
+            self.node.controllers.submit(.saveRevision(key, revision), completion)
+        }
+        guard !self.node.isCacheComplete else { return save() }
+        self.node.request(.readEntry(DeploymentLedger.entry, within: nil)) {
+            if case .entry = $0 { save() } else { completion(nil) }
+        }
+    }
+
     /// Reads the revisions of a job from a quorum, newest first.
     ///
     /// `completion` receives the response to the read of the key, or the response that failed.
@@ -61,10 +86,10 @@ struct JobRevisionStore {
         of key: Key, _ completion: @escaping (NodeResponse, [JobRevisionDocument]) -> Void
     ) {
         self.node.request(.read(key)) { response in
-            guard case .chosen(let record) = response else { return completion(response, []) }
+            guard response.isChosen else { return completion(response, []) }
             self.node.request(.readEntry(RevisionHistory.entry(of: key), within: nil)) { stored in
-                guard case .entry(let entry, _) = stored else { return completion(stored, []) }
-                completion(response, self.revisions(of: key, record, saved: entry))
+                guard case .entry = stored else { return completion(stored, []) }
+                completion(response, self.cachedRevisions(of: key))
             }
         }
     }
@@ -72,29 +97,13 @@ struct JobRevisionStore {
     /// Returns the revisions of a job from this host's cache, newest first.
     func cachedRevisions(of key: Key) -> [JobRevisionDocument] {
         let cache = self.node.cache
-        return self.revisions(
-            of: key, cache.keys[key]?.record,
-            saved: cache.entries[RevisionHistory.entry(of: key)]?.record)
-    }
-
-    private func revisions(of key: Key, _ record: KeyRecord?, saved entry: EntryRecord?)
-        -> [JobRevisionDocument]
-    {
-        let current = self.currentRevision(of: key, record)
-        // The entry was read later, so it can have revisions that are newer still.
-        let saved = RevisionHistory(in: entry).revisions.filter {
-            $0.number < current?.number ?? .max
+        let group = RollbackGroup(of: key, cache, at: cache.clusterTime(at: NodeDriver.now()))
+        let (current, point) = (
+            cache.keys[key]?.record.revisionNumber, group.restoredRevision(of: key)
+        )
+        return group.revisions(of: key).map {
+            .init($0, isCurrent: $0.number == current, isPoint: $0.number == point)
         }
-        return (current.map { [.init($0, isCurrent: true)] } ?? [])
-            + saved.map { .init($0, isCurrent: false) }
-    }
-
-    private func currentRevision(of key: Key, _ record: KeyRecord?) -> JobRevision? {
-        guard var record else { return nil }
-        let cache = self.node.cache
-        record.closeMark(isDelivered: cache.deployments.isDelivered(record.fence))
-        return JobRevision(
-            of: record, tasks: cache.tasks[key], at: cache.clusterTime(at: NodeDriver.now()))
     }
 
     /// Explains why a change was refused with `conflict`, given the record that it found.
@@ -106,7 +115,7 @@ struct JobRevisionStore {
 }
 
 extension JobRevisionDocument {
-    fileprivate init(_ revision: JobRevision, isCurrent: Bool) {
+    fileprivate init(_ revision: JobRevision, isCurrent: Bool, isPoint: Bool) {
         let status: Status =
             switch revision.status {
             case .good: .good
@@ -119,6 +128,7 @@ extension JobRevisionDocument {
             applied: Timestamp.format(revision.info.appliedAt), set: revision.info.set,
             job: spec.map { JobDocument($0) })
         self.byOperator = spec?.role == .operator ? true : nil
+        (self.deployment, self.undo) = (revision.info.lineage.release, isPoint ? true : nil)
         self.complete = revision.isComplete ? true : nil
     }
 }

@@ -223,6 +223,16 @@ final class JobService {
     // MARK: Changes
 
     func revisions(_ key: Key, _ completion: @escaping ReplyHandler<JobRevisionList>) {
+        // The rollback point of an instance is that of its pool.
+        guard key.template != nil else { return self.readRevisions(key, completion) }
+        self.context.requireCompleteCache(
+            "cannot read the revisions of '\(key)'", { completion(.failure($0)) }
+        ) {
+            self.readRevisions(key, completion)
+        }
+    }
+
+    private func readRevisions(_ key: Key, _ completion: @escaping ReplyHandler<JobRevisionList>) {
         JobRevisionStore(self.node).revisions(of: key) { response, found in
             guard case .chosen(let record) = response else {
                 let summary = "cannot read the revisions of '\(key)'"
@@ -567,7 +577,16 @@ final class JobService {
         // the key.
         let unsubscribe = query.follow ? self.node.subscribe(to: key) : {}
         var (isCancelled, stopStream) = (false, Cancellation?.none)
-        self.locator.read(key) { response in
+        let history = NodeRequest.readEntry(RevisionHistory.entry(of: key), within: nil)
+        func read(_ completion: @escaping (NodeResponse) -> Void) {
+            self.locator.read(key) { response in
+                guard response.isChosen, response.currentRecord?.job == nil else {
+                    return completion(response)
+                }
+                self.node.request(history) { _ in completion(response) }
+            }
+        }
+        read { response in
             guard !isCancelled else { return }
             guard case .chosen = response else {
                 return subscriber(
@@ -587,8 +606,11 @@ final class JobService {
         _ subscriber: @escaping Subscriber<LogStreamEvent>
     ) -> Cancellation {
         let record = self.node.cache.keys[key]?.record ?? KeyRecord()
-        // The logs of a template's key outlive it.
-        let isForgotten = !record.isInUse && self.node.cache.template(of: key) != nil
+        // The logs of a template's key outlive it, and so do those of a job that a revert has deleted.
+        let history = self.node.cache.entries[RevisionHistory.entry(of: key)]?.record
+        let isForgotten =
+            !record.isInUse
+            && (self.node.cache.template(of: key) != nil || history?.hasValue == true)
         guard record.isInUse || isForgotten else {
             subscriber(.ended(self.context.unknownKey(key)))
             return {}

@@ -192,7 +192,7 @@ extension DashboardPage {
                 "Roll back \(job.key) to revision \(number)?"
                 + (Self.kind(of: job) == .service ? " Its command can then run again." : "")
             return StateTone(revision.status).badge(revision.status.rawValue) + [
-                "number": number, "isCurrent": revision.current,
+                "number": number, "isCurrent": revision.current, "isPoint": revision.undo == true,
                 "applied": self.relative(revision.applied),
                 "changes": changes.joined(separator: ", "),
                 "buttons": revision.current || revision.job == nil

@@ -50,7 +50,10 @@ extension AnyEndpoint {
 
     package static let undoJobs = Endpoint(
         .post, "/v1/undo", permission: .write,
-        summary: "Start a deployment that takes the last release of some jobs back.",
+        summary:
+            "Start a deployment that returns jobs to their rollback point. If an open deployment of "
+            + "them has `auto_revert`, this reverts and returns that one, without results. Repeat the "
+            + "request when it has ended.",
         body: .json(UndoRequest.self, maxBytes: 4 * 1024 * 1024),
         response: .json(ApplyResult.self), extraTime: bulkTime, clientTimeout: .seconds(300))
 

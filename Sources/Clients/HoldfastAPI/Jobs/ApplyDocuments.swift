@@ -82,11 +82,11 @@ public struct ApplyRequest: Codable, Sendable {
 package struct UndoRequest: Codable, Sendable {
     /// The keys of the jobs, 1 to 10,000 elements.
     ///
-    /// An instance takes its release back in its whole pool.
+    /// A template stands for its pool, of which only a request with `revision` may name a part.
     package var keys: [String]
-    /// The revision to restore instead of the previous release.
+    /// The revision to restore instead of the rollback point.
     ///
-    /// It belongs to the first key. The others must be instances of the same template, and return to the same release.
+    /// It belongs to the first key. The others get what they had at that time.
     package var revision: UInt64?
     /// How the deployment proceeds.
     package var options: DeploymentOptions?

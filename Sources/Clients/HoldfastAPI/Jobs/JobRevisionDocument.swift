@@ -38,9 +38,13 @@ package struct JobRevisionDocument: Codable, Sendable {
     package var byOperator: Bool?
     /// `true` for a one-time job that has succeeded, and does not run again if it is restored.
     package var complete: Bool?
+    /// The number of the deployment that has installed the definition.
+    package var deployment: UInt64?
+    /// `true` for the rollback point, which `undo` restores; otherwise absent.
+    package var undo: Bool?
 
     enum CodingKeys: String, CodingKey {
-        case revision, current, status, applied, set, job, complete
+        case revision, current, status, applied, set, job, complete, deployment, undo
         case byOperator = "by_operator"
     }
 

@@ -49,8 +49,7 @@ struct DeploymentController: Controller {
         case .key(_, _, let now):
             guard let mark = now.record.mark else { return false }
             return self.runs[mark.number] != nil
-                || !self.hasWork && !mark.isClosed
-                    && (now.record.hasLooseMark || !self.logged.ledger.isDelivered(mark.number))
+                || !self.hasWork && now.record.hasLooseMark
         case .session, .host, .nextConfiguration, .unreadable: return false
         }
     }
@@ -78,10 +77,7 @@ struct DeploymentController: Controller {
     mutating func reconcile(_ cache: ClusterCache, at now: EventTime) -> [ControllerRequest<Tag>] {
         var requests = self.events(cache, at: now)
         var numbers = Set(cache.index.looseCounts.keys)
-        for row in cache.deployments.rows
-        where !row.isSettled || !row.isDelivered && cache.index.openCounts[row.number] != nil {
-            numbers.insert(row.number)
-        }
+        for row in cache.deployments.rows where !row.isSettled { numbers.insert(row.number) }
         (self.hasWork, self.isVoter) = (
             !numbers.isEmpty, cache.configuration?.voter(cache.host) != nil
         )

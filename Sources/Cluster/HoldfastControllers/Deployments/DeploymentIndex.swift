@@ -5,14 +5,12 @@ package import HoldfastRecords
 package struct DeploymentIndex: Sendable {
     /// The keys that have the mark of each deployment.
     package private(set) var marks: [UInt64: SortedKeySet<Key>] = [:]
-    /// The number of marks of each deployment that are not closed.
-    private(set) var openCounts: [UInt64: Int] = [:]
-    /// The number of marks of each deployment that must be closed even if it succeeds.
+    /// The number of marks of each deployment that must be closed after its end.
     private(set) var looseCounts: [UInt64: Int] = [:]
     /// The instances of each template that exist or are about to be created.
     package private(set) var pools: [Key: SortedKeySet<Key>] = [:]
-    /// The instances whose revision is not confirmed.
-    private(set) var unconfirmed: Set<Key> = []
+    /// The instances that have missed a change.
+    private(set) var behind: Set<Key> = []
 
     /// Notes that the record of `key` has changed.
     ///
@@ -29,14 +27,14 @@ package struct DeploymentIndex: Sendable {
             if let after { Self.update(&self.marks, after.number, key, isMember: true) }
         }
         for (record, mark, sign) in [(old, before, -1), (new, after, 1)] {
-            guard let mark, !mark.isClosed else { continue }
-            Self.add(sign, to: &self.openCounts, mark.number)
-            if record?.hasLooseMark == true { Self.add(sign, to: &self.looseCounts, mark.number) }
+            guard let mark, record?.hasLooseMark == true else { continue }
+            let sum = self.looseCounts[mark.number, default: 0] + sign
+            self.looseCounts[mark.number] = sum == 0 ? nil : sum
         }
-        if after?.isInstance == true, new?.isUnconfirmed == true {
-            self.unconfirmed.insert(key)
-        } else if !self.unconfirmed.isEmpty {
-            self.unconfirmed.remove(key)
+        if after?.isInstance == true, after?.isBehind == true, new?.job != nil {
+            self.behind.insert(key)
+        } else if !self.behind.isEmpty {
+            self.behind.remove(key)
         }
     }
 
@@ -47,19 +45,12 @@ package struct DeploymentIndex: Sendable {
         sets[name]?.remove(key)
         if sets[name]?.isEmpty == true { sets[name] = nil }
     }
-
-    private static func add(_ count: Int, to counts: inout [UInt64: Int], _ number: UInt64) {
-        let sum = counts[number, default: 0] + count
-        counts[number] = sum == 0 ? nil : sum
-    }
 }
 
 extension KeyRecord {
     fileprivate var isPoolMember: Bool {
         self.job != nil && self.task == nil && !self.isTemplateKey || self.awaitsCreation
     }
-
-    fileprivate var isUnconfirmed: Bool { self.job?.revision?.lineage.isConfirmed == false }
 }
 
 extension ClusterCache {
@@ -68,12 +59,12 @@ extension ClusterCache {
 
     /// The pools whose instances an ended deployment has left on different releases, in order.
     package var mixedPools: [Key] {
-        Set(self.index.unconfirmed.compactMap(\.template)).sorted().filter { pool in
-            let records = (self.index.pools[pool]?.all ?? []).compactMap { self.keys[$0]?.record }
-            guard !records.contains(where: { self.deployments[$0.fence]?.isOpen == true }) else {
-                return false
-            }
-            return Set(records.compactMap { $0.job?.revision?.lineage.release }).count > 1
+        Set(self.index.behind.compactMap(\.template)).sorted().filter { pool in
+            let keys = self.index.pools[pool]?.all ?? []
+            return !keys.allSatisfy(self.index.behind.contains)
+                && !keys.contains {
+                    self.deployments[self.keys[$0]?.record.fence ?? 0]?.isOpen == true
+                }
         }
     }
 

@@ -11,14 +11,13 @@ package struct DeploymentRequest: Sendable {
         package var expectedRevision: UInt64?
         /// The `KeyRecord.fence` on which the target is based.
         package var expectedFence: UInt64?
+        /// The position to which a rollback returns (see `RollbackPoint`).
+        package var base: UInt64?
+        /// The earlier revision that a rollback installs.
+        package var restoredRevision: UInt64?
 
         package init(_ key: Key, _ target: DeploymentTarget, ifRevision: UInt64? = nil) {
             (self.key, self.target, self.expectedRevision) = (key, target, ifRevision)
-        }
-
-        package init(_ job: RollbackPlan.Job) {
-            self.init(job.key, job.target)
-            self.expectedFence = job.fence
         }
     }
 
@@ -38,8 +37,8 @@ package struct DeploymentRequest: Sendable {
         case unknownKey(Key)
         /// An earlier batch has named the job.
         case duplicate(Key)
-        /// A restart has met the open deployment with this number.
-        case inProgress(Key, UInt64)
+        /// The job belongs to an open deployment that this one must not supersede.
+        case inProgress(Key, Deployment)
         case superseded(by: UInt64)
         /// The deployment has ended, or is not one that this client may extend.
         case notStaging

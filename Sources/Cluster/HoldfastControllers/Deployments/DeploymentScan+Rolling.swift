@@ -25,6 +25,9 @@ extension DeploymentScan {
         var hasHost = false
         /// Whether the deployment has yet to stop a run that has outlasted a healthy time.
         var hasLongRunToStop = false
+        /// Whether an instance stays, and if so whether one of them works or can start on demand.
+        var staysUp: Bool?
+        var point: RollbackPoint?
     }
 
     private static let maxDependencyDepth = 64
@@ -35,6 +38,17 @@ extension DeploymentScan {
         let changes = jobs.filter { $0.change != .delete }
         // The deletions have begun, and a failure can no longer stop the deployment.
         guard row.state != .pruning else { return self.prune(jobs, row) }
+        // A deployment that only waits for a long migration to end has watched the other jobs enough.
+        let relapsed = changes.filter { $0.mark.attempt.hasRelapsed && $0.phase == .succeeded }
+        let open = changes.filter(\.mark.isInProgress)
+        if !relapsed.isEmpty, !open.isEmpty,
+            open.allSatisfy({
+                $0.mark.isPending && $0.record.isInterruptedByMark && $0.record.runsMigration()
+            })
+        {
+            for job in relapsed { self.judge(job, .succeeded) }
+            return
+        }
         let failures = changes.filter { $0.hasFailed || $0.phase == .blocked }
         let broken = changes.first { $0.hasFailed && $0.change != .keep }
         // mutant c36FailureStopsAllSteps: false
@@ -46,20 +60,17 @@ extension DeploymentScan {
         self.promote(changes, failures, isHalted: isHalted, row, &gates)
         // Until the first changes are all made, a failure must not make their order matter.
         if self.requests.isEmpty { self.row?.isLaunched = true }
-        for job in changes where job.mark.attempt.hasRelapsed && job.phase == .succeeded {
-            self.judge(job, .failed)
-        }
+        for job in relapsed { self.judge(job, .failed) }
         self.watch(changes.filter { $0.phase == .started && !gates.contains($0.key) }, row)
         self.row?.waitsFor = self.waitsFor.map(RunDetails.truncated)
         guard self.requests.isEmpty, self.waitsFor == nil else { return }
         let held = changes.first { !$0.phase.isApplied }
+        guard !isRevert else { return self.prune(jobs, row) }
         guard let culprit = broken ?? failures.first ?? held else {
-            return jobs.count > changes.count && !isRevert
-                ? self.end(.pruning) : self.prune(jobs, row)
+            return jobs.count > changes.count ? self.end(.pruning) : self.prune(jobs, row)
         }
-        if !isRevert, broken == nil, held == nil { self.row?.isDelivered = true }
-        let reverts = !isRevert && row.options.revertsOnFailure && held != nil
-        self.fail(with: culprit, in: reverts ? .reverting : .failed)
+        self.fail(
+            with: culprit, in: row.options.revertsOnFailure && held != nil ? .reverting : .failed)
     }
 
     private mutating func fail(with job: Job, in state: Deployment.State) {
@@ -89,8 +100,8 @@ extension DeploymentScan {
     ) {
         let failedPools = Set(failures.compactMap(\.key.template))
         let watchedPools = Set(jobs.filter { $0.phase == .started }.compactMap(\.key.template))
-        var busyPools = watchedPools.union(
-            jobs.filter { $0.phase == .waiting }.compactMap(\.key.template))
+        let waitingPools = Set(jobs.filter { $0.phase == .waiting }.compactMap(\.key.template))
+        var busyPools = watchedPools
         var (turns, awaited) = ([Job](), [Key: [Job]]())
         for job in jobs where job.phase.isPending {
             let hasFailedSibling = job.key.template.map(failedPools.contains) == true
@@ -101,38 +112,44 @@ extension DeploymentScan {
                     self.judge(job, .blocked, "\(failures[0].key) has failed")
                 } else if self.awaitsHost(job, row) {
                     continue
-                } else if job.record.isServing {
+                } else if job.record.isServing
+                    || job.key.template.map(watchedPools.contains) == true
+                {
                     self.waitsFor = self.waitsFor ?? "the other instances, before \(job.key) stops"
                     if job.key.template.map(watchedPools.contains) != true {
                         self.hasTimedWait = true
                     }
                 } else {
                     self.promote(job, row)
+                    if let pool = job.key.template { busyPools.insert(pool) }
                 }
                 continue
             }
             guard job.change == .keep || !isHalted else { continue }
+            // A failed release has nothing to lose, and its rollback needs no proof.
+            let isUrgent =
+                job.mark.isRestoration && !job.record.isServing
+                && job.record.revisionStatus(tasks: nil, at: self.time) == .failed
             if job.change != .keep {
                 let (isHeld, unfinished) = self.obstacles(to: job)
                 for key in unfinished { awaited[key, default: []].append(job) }
-                guard !isHeld, unfinished.isEmpty, !self.awaitsMigration(job, row),
-                    !self.awaitsHost(job, row)
+                guard !isHeld || isUrgent && !failures.isEmpty, unfinished.isEmpty,
+                    !self.awaitsMigration(job, row), !self.awaitsHost(job, row)
                 else { continue }
             }
-            guard job.mark.isInstance, job.record.isServing, job.record.isInterruptedByMark else {
+            // mutant c36OneInstanceAtATime: job.record.isServing
+            let needsTurn = job.record.isServing || job.change == .replace && !isUrgent
+            guard job.mark.isInstance, needsTurn, job.record.isInterruptedByMark else {
                 self.promote(job, row)
                 if let pool = job.key.template { busyPools.insert(pool) }
                 continue
             }
-            if hasFailedSibling { continue }
-            turns.append(job)
+            if !hasFailedSibling { turns.append(job) }
         }
-        // The instances that are not ready come first, because their failure costs nothing.
-        for job in turns.sorted(by: {
-            ($0.key.text.utf8.count, $0.key) < ($1.key.text.utf8.count, $1.key)
-        }) {
-            guard let pool = job.key.template, busyPools.insert(pool).inserted else { continue }
-            self.promote(job, row)
+        for (pool, turns) in Dictionary(grouping: turns, by: { $0.key.template ?? $0.key })
+            .sorted(by: { $0.key < $1.key })
+        where !busyPools.contains(pool) {
+            self.promoteNext(of: turns, in: pool, isTaken: waitingPools.contains(pool), row)
         }
         for (key, dependents) in awaited.sorted(by: { $0.key < $1.key }) {
             self.awaitSuccess(of: key, for: dependents, row)
@@ -140,36 +157,76 @@ extension DeploymentScan {
         }
     }
 
+    /// Changes one instance: a broken one, or else a ready one.
+    ///
+    /// Those that cannot test the release come last, together. `isTaken` is whether a ready instance waits for the turn of the pool.
+    private mutating func promoteNext(
+        of jobs: [Job], in pool: Key, isTaken: Bool, _ row: Deployment
+    ) {
+        let hasHost = self.pool(of: jobs[0]).hasHost
+        func rank(_ job: Job) -> (Int, Int, Key) {
+            let isIdle =
+                job.record.job?.isWanted != true
+                || hasHost && self.cache.isStranded(job.record, among: self.candidates)
+            return (job.record.isServing ? 1 : isIdle ? 2 : 0, job.key.text.utf8.count, job.key)
+        }
+        let ranked = jobs.map { (job: $0, rank: rank($0)) }
+        guard
+            let next = ranked.first(where: { $0.job.key == self.memory.turns[pool] })
+                ?? ranked.min(by: { $0.rank < $1.rank })
+        else { return }
+        // The last ready instance waits for the repair of a broken one. Any other gets its turn soon.
+        let keys = isTaken ? self.cache.index.pools[pool]?.all ?? [] : []
+        guard
+            !isTaken
+                || next.rank.0 == 0
+                    && keys.count(where: { self.cache.keys[$0]?.record.isServing == true }) < 2
+        else { return }
+        self.memory.turns[pool] = next.job.key
+        let isLast = ranked.allSatisfy { $0.rank.0 == 2 }
+        for job in isLast ? jobs : [next.job] { self.promote(job, row) }
+    }
+
     private mutating func promote(_ job: Job, _ row: Deployment) {
         guard let floor = self.saveRevision(of: job) else { return }
         var promotion = DeploymentStep.Promotion()
         promotion.revisionFloor = floor
         promotion.hasDependent = self.hasDependent(job)
-        let old = job.record.job?.spec
-        guard let spec = job.mark.target?.spec ?? old else {
+        guard let spec = job.mark.target?.spec ?? job.record.job?.spec else {
             return self.send(.promote(promotion), to: job)
         }
         promotion.hasHost = self.cache.hasHost(for: spec.placement, among: self.candidates)
-        let isHeld = job.record.holder.map { !self.cache.isClosed($0.session) } == true
         promotion.isStranded =
-            job.mark.isInstance && !promotion.hasHost && !isHeld && job.record.token > 0
-            && old?.placement == spec.placement && self.pool(of: job, row).hasHost
+            self.cache.isStranded(job.record, among: self.candidates) && self.pool(of: job).hasHost
         self.send(.promote(promotion), to: job, needsClusterTime: spec.schedule != nil)
     }
 
     /// Describes the job's pool.
-    mutating func pool(of job: Job, _ row: Deployment) -> Pool {
-        guard let name = job.key.template else { return Pool() }
+    mutating func pool(of job: Job) -> Pool {
+        guard let name = job.key.template, let row = self.row else { return Pool() }
         if let known = self.pools[name] { return known }
         var pool = Pool()
         for key in self.cache.index.pools[name]?.all ?? [] {
-            guard let record = self.cache.keys[key]?.record, record.job?.isStoppedByUser != true,
+            guard let record = self.cache.keys[key]?.record,
                 let spec = record.mark?.target?.spec ?? record.job?.spec
             else { continue }
-            let isPending = record.fence == self.number && record.mark?.isPending == true
+            let (isMarked, isStopped) = (
+                record.fence == self.number, record.job?.isStoppedByUser == true
+            )
+            if isMarked {
+                pool.point = [pool.point, record.rollbackPoint].compactMap(\.self).max()
+            }
+            let isPending = isMarked && record.mark?.isPending == true
             if !isPending || record.mark?.attempt.change != .delete {
-                pool.hasHost =
-                    pool.hasHost || self.cache.hasHost(for: spec.placement, among: self.candidates)
+                let hasHost =
+                    !isStopped && self.cache.hasHost(for: spec.placement, among: self.candidates)
+                let isUp =
+                    record.countsAsLoad
+                    ? self.cache.readyTime(of: key, record, at: self.now) != nil
+                    : hasHost && record.idleReason == .none
+                (pool.hasHost, pool.staysUp) = (
+                    pool.hasHost || hasHost, pool.staysUp == true || isUp
+                )
             }
             if isPending, record.isInterruptedByMark,
                 let uptime = self.cache.readyTime(of: key, record, at: self.now),
@@ -269,10 +326,9 @@ extension DeploymentScan {
         self.row?.waitsFor = self.waitsFor.map(RunDetails.truncated)
         guard pending.isEmpty else { return }
         guard row.state == .reverting else { return self.end(.succeeded) }
-        // A revision that this deployment has installed remains if its predecessor was not kept.
         self.row?.isReverted = !jobs.contains {
-            $0.mark.reverted?.change == .replace
-                && $0.record.job?.revision?.lineage.release == row.number
+            $0.hasFailed || $0.change != .delete && !$0.phase.isApplied
+                || $0.record.keepsRevertedRelease
         }
         self.end(.failed)
     }
@@ -290,6 +346,11 @@ extension DeploymentScan {
                 job.record.job?.spec.isMigration(hasDependent: false) == true
             {
                 reasons[job.key] = "it has run, and must not run again with the next deployment"
+            } else if job.record.isServing, self.pool(of: job).staysUp == false,
+                let pool = job.key.template
+            {
+                reasons[job.key] = "it is the last instance of \(pool) that works"
+                self.pools[pool]?.staysUp = true
             } else {
                 removable.insert(job.key)
             }

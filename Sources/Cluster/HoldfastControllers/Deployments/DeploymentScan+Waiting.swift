@@ -90,7 +90,7 @@ extension DeploymentScan {
         let minimum = row.options.minimumHealthyTime
         // The rest of the pool would follow, and nothing of it would run.
         if isDone, spec.isService, !job.mark.isRestoration, let last, last.duration < minimum,
-            self.pool(of: job, row).hasLongRunToStop
+            self.pool(of: job).hasLongRunToStop
         {
             let time = DurationFormat.format(minimum)
             return self.judge(
@@ -197,23 +197,20 @@ extension DeploymentScan {
         return found[key]
     }
 
-    /// Returns whether the job's change must wait, because it would stop a run that no host could replace.
+    /// Returns whether the job's change must wait, because its target could not start.
     mutating func awaitsHost(_ job: Job, _ row: Deployment) -> Bool {
-        guard let obstacle = self.placementObstacle(to: job) else { return false }
+        guard let obstacle = self.cache.obstacle(toChanging: job.key, job.record) else {
+            // A job gives up its port before another takes it, unless they swap.
+            return self.cache.rivals(of: job.record).compactMap(self.job).contains {
+                $0.change == .replace && self.cache.rivals(of: $0.record).isEmpty
+            }
+        }
         if self.hasExpired(job.key, job.record, .none, row) {
             self.judge(job, .blocked, obstacle)
         } else {
-            self.wait("a host for \(job.key) (\(obstacle))")
+            self.wait("\(job.key) to be able to start (\(obstacle))")
         }
         return true
-    }
-
-    private func placementObstacle(to job: Job) -> String? {
-        // mutant c36StopNeedsHost: return nil
-        guard job.record.holder != nil, job.record.isInterruptedByMark,
-            let spec = job.mark.target?.spec ?? job.record.job?.spec
-        else { return nil }
-        return self.cache.placementObstacle(replacing: job.record, by: spec)
     }
 
     private func job(_ key: Key) -> Job? {
@@ -247,5 +244,48 @@ extension DeploymentScan {
         defer { self.memory.waits[key] = wait }
         // mutant c36WaitHasTimeout: return false
         return wait.hasExpired(record, progress, timeout: row.options.timeout, at: self.now.clocks)
+    }
+}
+
+extension ClusterCache {
+    /// Returns whether a job that has run before has no host, whether or not it gets the target of its mark.
+    func isStranded(_ record: KeyRecord, among candidates: [PlacementOrder.Candidate]) -> Bool {
+        guard let placement = record.job?.spec.placement, record.token > 0 else { return false }
+        return record.holder.map { self.isClosed($0.session) } != false
+            && record.mark?.target?.spec?.placement ?? placement == placement
+            && !self.hasHost(for: placement, among: candidates)
+    }
+
+    /// Returns the other jobs that have a port or an address which the target of a job's mark adds.
+    func rivals(of record: KeyRecord) -> [Key] {
+        guard let spec = record.mark?.target?.spec else { return [] }
+        let old = record.job?.spec
+        let ports = Set(spec.port?.reservedNames ?? []).subtracting(old?.port?.reservedNames ?? [])
+        let addresses = Set(spec.placement.addresses.map(\.bytes))
+            .subtracting(old?.placement.addresses.map(\.bytes) ?? [])
+        let holders =
+            addresses.isEmpty
+            ? [:] : self.addresses.filter { !addresses.isDisjoint(with: $1.map(\.bytes)) }
+        return (ports.flatMap { self.portOwners[ByteEqualString($0)] ?? [] } + holders.keys)
+            .sorted()
+    }
+
+    /// Returns why a job could not start under the target of its mark, if that change would do harm (C36).
+    func obstacle(toChanging key: Key, _ record: KeyRecord) -> String? {
+        guard let spec = record.mark?.target?.spec ?? record.job?.spec else { return nil }
+        // The same deployment can give the other job another port, or delete it.
+        for rival in self.rivals(of: record)
+        where self.keys[rival]?.record.mark.map({ $0.number == record.fence && $0.isPending })
+            != true
+        {
+            return "job '\(rival)' has its port or address"
+        }
+        // mutant c36StopNeedsHost: return nil
+        guard record.holder != nil, record.isInterruptedByMark else { return nil }
+        // mutant c36StopNeedsDependencies: [UnmetDependency]()
+        let unmet =
+            spec.schedule == nil ? self.restartObstacles(of: key, spec, findsCycles: false) : []
+        return unmet.first(where: \.needsOperator).map { "it \($0.obstacleText)" }
+            ?? self.placementObstacle(replacing: record, by: spec)
     }
 }

@@ -13,6 +13,8 @@ struct DeploymentScan {
         var standstill: (row: Deployment, count: Int, since: ClockReading)?
         /// The jobs whose saved revisions a quorum has returned.
         var readHistories: Set<Key> = []
+        /// The instance of each pool whose change was requested last, and may be in flight.
+        var turns: [Key: Key] = [:]
     }
 
     /// A marked job, which is a class because a scan passes each of these large values on many times.
@@ -78,9 +80,13 @@ struct DeploymentScan {
         guard !isStaging, isComplete else { return self.awaitMarks(row, count) }
         self.memory.standstill = nil
         let jobs = self.jobs()
-        if let deleted = jobs.first(where: { $0.mark.isClosed && $0.change != .delete }) {
+        if let deleted = jobs.first(where: { $0.mark.isClosed && $0.change != .delete }),
+            row.state == .rolling || !row.options.revertsOnFailure
+        {
             self.row?.culprit = row.culprit ?? deleted.key
-            return self.end(.superseded, because: "\(deleted.key) was deleted")
+            return self.end(
+                row.options.revertsOnFailure ? .reverting : .superseded,
+                because: "\(deleted.key) was deleted")
         }
         let open = jobs.filter { !$0.mark.isClosed }
         if row.state == .reverting, open.contains(where: { !$0.mark.isRevert }) {
@@ -130,6 +136,13 @@ struct DeploymentScan {
             return self.end(.abandoned, because: "its client or agent has stopped sending the jobs")
         }
         let hasUnreadable = self.cache.unreadable.all.contains { $0.jobKey != nil }
+        guard hasUnreadable || !row.options.revertsOnFailure else {
+            self.row?.markCount = UInt32(count)
+            if row.state == .rolling {
+                self.end(.reverting, because: "one of its jobs was deleted")
+            }
+            return
+        }
         self.end(
             hasUnreadable ? .failed : .superseded,
             because: hasUnreadable
@@ -141,18 +154,14 @@ struct DeploymentScan {
         let ledger = self.cache.deployments
         // This host has not learned of the opening yet.
         guard self.number <= max(ledger.counter, self.cache.recoveryBase) else { return }
-        let isDelivered = ledger.isDelivered(self.number)
         // mutant x2FenceOutlastsStaging: false
         let keepsFences = ledger.isStaging(below: self.number)
         var isSettled = true
-        for job in self.jobs() where !job.mark.isClosed && (!isDelivered || job.record.hasLooseMark)
-        {
+        for job in self.jobs() where job.record.hasLooseMark {
             isSettled = false
             // A closed mark without a job is collected, and the earlier deployment would not meet it.
             guard job.record.job != nil || !keepsFences else { continue }
-            self.send(
-                .close(isDelivered: isDelivered, isCommitted: self.row?.isCommitted == true),
-                to: job)
+            self.send(.close(isCommitted: self.row?.isCommitted == true), to: job)
         }
         if isSettled { self.row?.isSettled = true }
     }
@@ -160,23 +169,21 @@ struct DeploymentScan {
     // MARK: Reverting (C37)
 
     private mutating func stageRevert(of jobs: [Job], _ row: Deployment) {
-        let unstaged = Dictionary(jobs.filter { !$0.mark.isRevert }.map { ($0.key, $0) }) { $1 }
-        let groups = Dictionary(grouping: jobs.map(\.key)) { $0.template ?? $0 }
-        for (name, marked) in groups.sorted(by: { $0.key < $1.key })
-        where marked.contains(where: { unstaged[$0] != nil }) {
-            let all = Set(marked).union(self.cache.index.pools[name]?.all ?? []).sorted()
-            let plan = RollbackPlan(reverting: row, among: all, self.cache)
-            let unread = plan.lost.filter { !self.memory.readHistories.contains($0) }
-            guard unread.isEmpty else {
-                self.requests += unread.map {
-                    ($0, .readEntry(RevisionHistory.entry(of: $0), within: nil))
-                }
-                continue
-            }
-            for planned in plan.jobs {
-                guard let job = unstaged[planned.key] else { continue }
-                self.send(.revert(planned.target), to: job)
-            }
+        let unstaged = jobs.filter { !$0.mark.isRevert }
+        // The cache may lack a revision that another controller has saved.
+        let unread = unstaged.filter {
+            $0.change == .replace && $0.phase.isApplied
+                && !self.memory.readHistories.contains($0.key)
+        }
+        self.requests = unread.map {
+            ($0.key, .readEntry(RevisionHistory.entry(of: $0.key), within: nil))
+        }
+        guard unread.isEmpty else { return }
+        self.cost += 10 * jobs.count
+        let groups = Dictionary(grouping: unstaged) { $0.key.template ?? $0.key }
+        for (name, jobs) in groups.sorted(by: { $0.key < $1.key }) {
+            let targets = RollbackGroup(of: name, self.cache, at: self.time).targets(reverting: row)
+            for job in jobs { self.send(.revert(targets[job.key] ?? .keep), to: job) }
         }
     }
 
@@ -188,7 +195,7 @@ struct DeploymentScan {
     mutating func saveRevision(of job: Job, savesOnlyRevision: Bool = true)
         -> UInt64?
     {
-        guard job.change != .keep, job.change != .restart else { return 0 }
+        guard job.change.isRelease else { return 0 }
         let entry = RevisionHistory.entry(of: job.key)
         guard !self.cache.unreadable.contains(entry.register) else {
             self.judge(job, .blocked, "only a newer version of Holdfast can read its revisions")
@@ -201,16 +208,18 @@ struct DeploymentScan {
         if var current = JobRevision(
             of: job.record, tasks: self.cache.tasks[job.key], at: self.time)
         {
-            if isDeletion, !job.mark.isRestoration { current.prunedBy = self.number }
+            var point = RollbackPoint(before: self.number)
+            point.base = (self.pool(of: job).point ?? job.record.rollbackPoint ?? point).base
+            if isDeletion { current.deletion = point }
             // A higher number shows that this cache is stale.
             guard floor <= current.number, floor > 0 || savesOnlyRevision else { return floor }
             let saved = history[current.number]
             // mutant c25RevisionIsSaved: true
             let isSaved =
                 saved?.info == current.info && saved?.isComplete == current.isComplete
-                && saved?.prunedBy == current.prunedBy
+                && saved?.deletion == current.deletion
             if isSaved, isDeletion == (stored?.bindings.timeToLive != nil) { return floor }
-            history.save(current)
+            history.save(current, keeping: point.base)
         } else if stored?.hasValue != true || stored?.bindings.timeToLive == nil || isDeletion {
             return floor
         }

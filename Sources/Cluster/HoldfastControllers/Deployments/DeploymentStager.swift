@@ -51,7 +51,7 @@ struct DeploymentStager: Controller {
         for (response, tag) in exchange(&self.responses, with: []) {
             switch (tag, response) {
             case (.job(let id, let index), _):
-                self.stagings[id]?.receive(response, forJob: index, at: now)
+                self.stagings[id]?.receive(response, forJob: index, cache, at: now)
             case (.ledger(let ids, _), .entry(let found, _)):
                 (self.isLedgerBusy, record) = (false, found)
                 let ledger = DeploymentLedger(in: found)

@@ -38,8 +38,13 @@ struct DeploymentStaging: Sendable {
     private var effects: [DeploymentRequest.Effect]
     private var markCount: UInt32 = 0
     private var firstMarked: Int?
-    /// The open deployments that have marked one of the jobs.
-    private var owners: Set<UInt64> = []
+    /// The open deployments that have marked one of the jobs, each with such a job, preferably a changed one.
+    private var owners: [UInt64: Key] = [:]
+    /// The unchanged instances, which need a mark only if their pool changes.
+    private var skipped: [Int] = []
+    private var changedPools: Set<Key> = []
+    /// The present rollback point of each pool, and of each queue whose tasks have failed.
+    private var points: [Key: RollbackPoint] = [:]
     private var locks: [Key: LockState] = [:]
     private var window = RequestWindow()
     private var startedAt: ClockReading?
@@ -88,6 +93,14 @@ struct DeploymentStaging: Sendable {
     /// Makes this request's change in a ledger that may be stale, and may already include it.
     mutating func edit(_ ledger: inout DeploymentLedger, _ cache: ClusterCache, at now: EventTime) {
         let time = cache.clusterTime(at: now)
+        for (number, key) in self.owners.sorted(by: <) where self.phase == .superseding {
+            // mutant c33RevertIsProtected: false
+            if let owner = ledger[number], owner.isOpen, owner.isCommitted,
+                owner.options.revertsOnFailure
+            {
+                self.refuse(.inProgress(key, owner))
+            }
+        }
         (self.editedPhase, self.pausedAt) = (self.phase, nil)
         guard var row = self.ownRow(in: ledger) else {
             guard self.phase == .opening, self.request.continues == nil else { return }
@@ -101,7 +114,7 @@ struct DeploymentStaging: Sendable {
         switch self.phase {
         case .opening, .reading, .marking: break
         case .superseding:
-            for number in self.owners where ledger[number]?.isOpen == true {
+            for number in self.owners.keys where ledger[number]?.isOpen == true {
                 ledger[number]?.successor = row.number
                 ledger[number]?.enter(.superseded, at: time)
                 self.superseded.insert(number)
@@ -118,6 +131,11 @@ struct DeploymentStaging: Sendable {
         case .abandoning(.superseded(let successor)):
             row.successor = successor
             row.enter(.superseded, at: time)
+        case .abandoning(.inProgress(let key, let owner))
+        where row.options.kind == .undo && ledger[owner.number]?.state == .rolling:
+            ledger[owner.number]?.culprit = key
+            ledger[owner.number]?.enter(.reverting, because: "\(key) was undone", at: time)
+            fallthrough
         case .abandoning: row.enter(.abandoned, at: time)
         }
     }
@@ -154,8 +172,8 @@ struct DeploymentStaging: Sendable {
             }
             (self.row, self.phase) = (row, .reading)
             self.queue = self.request.jobs.indices.reversed()
-        case .superseding where !self.owners.contains { ledger[$0]?.isOpen == true }:
-            (self.owners, self.phase) = ([], .marking)
+        case .superseding where !self.owners.keys.contains { ledger[$0]?.isOpen == true }:
+            (self.owners, self.phase) = ([:], .marking)
             self.queue = exchange(&self.unmarked, with: []).reversed()
         case .reading, .superseding, .marking, .committing, .abandoning: break
         }
@@ -224,6 +242,11 @@ struct DeploymentStaging: Sendable {
                 self.refuse(.locked(self.locks))
                 return []
             }
+            let isDue = { [jobs = self.request.jobs, pools = self.changedPools] (index: Int) in
+                jobs[index].key.template.map(pools.contains) == true
+            }
+            self.unmarked += self.skipped.filter(isDue)
+            self.skipped.removeAll(where: isDue)
             self.phase =
                 !self.owners.isEmpty ? .superseding : self.unmarked.isEmpty ? .committing : .marking
             if self.phase == .marking { self.queue = exchange(&self.unmarked, with: []).reversed() }
@@ -242,21 +265,33 @@ struct DeploymentStaging: Sendable {
             }
             var staging = DeploymentStep.Staging()
             (staging.batch, staging.isInstance) = (row.batchCount, job.key.template != nil)
-            (staging.owner, staging.isOwnerDelivered) = (owner, self.ledger.isDelivered(owner))
+            (staging.owner, staging.isOwnerCommitted) = (
+                owner, self.ledger[owner]?.isCommitted == true
+            )
             staging.expectedRevision = job.expectedRevision
+            if let base = job.base {
+                (staging.point, staging.keepsBase) = (RollbackPoint(at: base), true)
+            } else if job.key.template.map(self.changedPools.contains) != false, owner > 0,
+                cache.host(earlierThan: "1.0.0-rc3") == nil
+            {
+                staging.point = self.points[job.key.template ?? job.key]
+                staging.keepsBase = job.key.template == nil && staging.point != nil
+            }
             let step = DeploymentStep(row.number, .stage(job.target, staging))
             requests.append((index, .change(job.key, .deploy(step))))
         }
         return requests
     }
 
-    mutating func receive(_ response: NodeResponse, forJob index: Int, at now: EventTime) {
+    mutating func receive(
+        _ response: NodeResponse, forJob index: Int, _ cache: ClusterCache, at now: EventTime
+    ) {
         self.window.release(after: response)
         guard let row = self.row, self.phase == .reading || self.phase == .marking else { return }
         switch response {
         case .chosen(let record), .refused(.conflict, let record), .refused(.locked, let record):
             self.progressAt = now.clocks
-            self.examine(record ?? KeyRecord(), ofJob: index, row)
+            self.examine(record ?? KeyRecord(), ofJob: index, row, cache)
         case _ where response.isTimeout && Self.age(self.progressAt, now) <= Self.patience:
             self.queue.append(index)
         default: self.refuse(.failed(response))
@@ -264,12 +299,17 @@ struct DeploymentStaging: Sendable {
     }
 
     /// Decides what a job needs, given a record that a quorum has returned.
-    private mutating func examine(_ record: KeyRecord, ofJob index: Int, _ row: Deployment) {
+    private mutating func examine(
+        _ record: KeyRecord, ofJob index: Int, _ row: Deployment, _ cache: ClusterCache
+    ) {
         let job = self.request.jobs[index]
         let change = record.fence == row.number ? record.mark?.attempt.change : nil
         self.effects[index] = .init(
             change: change ?? job.target.change(of: record.job), revision: record.revisionNumber,
             previousSet: job.target.previousSet(of: record.job))
+        if let pool = job.key.template, self.effects[index].change.isRelease {
+            self.changedPools.insert(pool)
+        }
         if record.fence == row.number {
             guard record.mark?.batch == row.batchCount else {
                 return self.refuse(.duplicate(job.key))
@@ -289,14 +329,43 @@ struct DeploymentStaging: Sendable {
         let isOwned = self.ledger[record.fence]?.isOpen == true
         if row.options.kind == .restart {
             // mutant c33RestartSupersedesNothing: false
-            if isOwned { return self.refuse(.inProgress(job.key, record.fence)) }
+            if isOwned {
+                return self.refuse(.inProgress(job.key, self.ledger[record.fence] ?? row))
+            }
             guard record.job != nil else { return self.refuse(.unknownKey(job.key)) }
         }
-        if !isOwned, self.maySkip(job, record, row) { return }
-        // mutant c33OwnerEndsFirst: false
-        if isOwned { self.owners.insert(record.fence) }
+        self.notePoint(of: job.key, record, isChanged: self.effects[index].change.isRelease, cache)
         self.fences[index] = record.fence
+        if !isOwned, self.maySkip(job, record, row) {
+            if job.key.template != nil, record.job != nil { self.skipped.append(index) }
+            return
+        }
+        // mutant c33OwnerEndsFirst: false
+        if isOwned, self.owners[record.fence] == nil || record.mark?.attempt.change == .replace {
+            self.owners[record.fence] = job.key
+        }
         self.unmarked.append(index)
+    }
+
+    /// Notes what the change of one record cannot know about its rollback point (C37).
+    private mutating func notePoint(
+        of key: Key, _ record: KeyRecord, isChanged: Bool, _ cache: ClusterCache
+    ) {
+        var record = record
+        record.closeMark(isCommitted: self.ledger[record.fence]?.isCommitted == true)
+        guard let pool = key.template else {
+            let hasFailed =
+                isChanged && record.job?.spec.queue != nil
+                && !record.isSound(tasks: cache.tasks[key], at: cache.health.clusterTime)
+            return self.points[key] = hasFailed ? record.rollbackPoint : nil
+        }
+        // Another batch can have the rest of the pool.
+        let isSplit =
+            self.points[pool] == nil && (self.request.continues != nil || !self.request.isLast)
+        let others = isSplit ? cache.index.pools[pool]?.keys(after: nil, limit: 1000) ?? [] : []
+        let points = others.map { cache.closedRecord(of: $0).rollbackPoint }
+        self.points[pool] = (points + [record.rollbackPoint, self.points[pool]]).compactMap(\.self)
+            .max()
     }
 
     /// Returns whether a job already has its target, and no earlier deployment can still change that.
@@ -308,11 +377,9 @@ struct DeploymentStaging: Sendable {
         guard row.options.kind == .apply, !followsStaging, !record.hasLooseMark,
             job.target.change(of: record.job) == .keep, !job.target.movesSet(of: record.job)
         else { return false }
-        guard let revision = record.job?.revision else { return true }
-        var record = record
-        record.closeMark(isDelivered: self.ledger.isDelivered(record.fence))
-        // mutant c33OnlyConfirmedIsSkipped: return true
-        return revision.lineage.isConfirmed && record.job?.revision == revision
+        guard record.job?.revision != nil else { return true }
+        // mutant c33OnlyWorkingIsSkipped: return true
+        return record.mark?.isBehind == false
             && record.mark?.attempt.phase == .succeeded && record.mark?.isRevert == false
             && record.standingFailure == nil
     }

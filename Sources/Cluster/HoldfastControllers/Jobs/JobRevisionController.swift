@@ -32,7 +32,9 @@ struct JobRevisionController: EntryCompareAndSwapController {
         at now: WallTime
     ) -> PendingCASOperation.Plan {
         var history = RevisionHistory(in: record)
-        for case .saveRevision(_, let revision) in batch { history.save(revision) }
+        for case .saveRevision(_, let revision) in batch {
+            history.save(revision, keeping: revision.deletion?.base ?? 0)
+        }
         // mutant c14RevisionCompareAndSwap: .any
         let condition: EntryCondition = .unchanged(record)
         let put = EntryPut(

@@ -180,9 +180,8 @@ struct PoolController: Controller {
         let hasUnprovenSibling = others.contains {
             Self.phase(of: $0.record, beside: next.record) == .started
         }
-        if next.move == nil, hasUnprovenSibling { return nil }
-        if next.move == nil, let spec = next.record.mark?.target?.spec ?? next.record.job?.spec,
-            cache.placementObstacle(replacing: next.record, by: spec) != nil
+        if next.move == nil,
+            hasUnprovenSibling || cache.obstacle(toChanging: next.key, next.record) != nil
         {
             return nil
         }
@@ -204,7 +203,8 @@ struct PoolController: Controller {
             }
             if next.move == nil,
                 others.contains(where: {
-                    $0.condition == .broken && Self.isBeingReplaced($0.record, beside: next.record)
+                    $0.condition == .broken
+                        && Self.isBeingReplaced($0.record, beside: next.record, cache, at: now)
                 })
             {
                 return nil
@@ -255,13 +255,16 @@ struct PoolController: Controller {
 
     /// Returns whether the deployment that has marked `record` is about to change a sibling.
     ///
-    /// Other dependencies could hold the sibling's change back permanently.
-    private static func isBeingReplaced(_ sibling: KeyRecord, beside record: KeyRecord) -> Bool {
+    /// Other dependencies could hold the sibling's change back permanently, and one without a host comes last.
+    private static func isBeingReplaced(
+        _ sibling: KeyRecord, beside record: KeyRecord, _ cache: ClusterCache, at now: EventTime
+    ) -> Bool {
         func dependencies(_ record: KeyRecord) -> [Key]? {
             (record.mark?.target?.spec ?? record.job?.spec)?.dependencies
         }
         return Self.phase(of: sibling, beside: record) != nil
             && dependencies(sibling) == dependencies(record)
+            && !cache.isStranded(sibling, among: cache.candidates(at: now))
     }
 
     /// Returns whether a sibling has failed in the deployment that has marked `record`.

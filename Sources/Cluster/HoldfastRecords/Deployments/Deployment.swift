@@ -6,7 +6,7 @@ package import HoldfastCore
 ///        │           └──▶ (reverting ──▶) failed
 ///        └──▶ abandoned
 ///
-/// Any open deployment can also be superseded.
+/// An open deployment can also be superseded, unless it is committed and reverts on failure.
 package struct Deployment: Hashable, Sendable {
     package enum Kind: UInt8, Hashable, Sendable, CaseIterable {
         case apply = 1
@@ -72,8 +72,8 @@ package struct Deployment: Hashable, Sendable {
     package var isCommitted = false
     /// Whether every change that waits for nothing has been made.
     package var isLaunched = false
-    /// Whether every new definition was installed and has worked, which confirms the revisions (C37).
-    package var isDelivered = false
+    /// Whether every new definition has worked, which only 1.0.0-rc2 reads.
+    fileprivate var isDelivered = false
     /// Whether the revert is complete, or `nil` if none has begun.
     package var isReverted: Bool?
     /// Whether the deployment has ended, and no mark needs this row any longer.
@@ -104,7 +104,7 @@ package struct Deployment: Hashable, Sendable {
         self.failure = self.failure ?? failure.map(RunDetails.truncated)
         if state == .pruning || state == .succeeded { self.isDelivered = true }
         if state == .reverting { (self.isReverted, self.doneCount) = (false, 0) }
-        if !self.isOpen { self.isSettled = self.isDelivered }
+        self.isSettled = state == .succeeded
     }
 }
 
@@ -139,13 +139,6 @@ package struct DeploymentLedger: StoredRecord, Hashable, Sendable {
             else { return }
             self.rows[index] = newValue
         }
-    }
-
-    /// Returns `false` if the marks of a deployment unconfirm their revisions when they are closed (C37).
-    ///
-    /// Such a row is removed only after all of them were. One without a commit has changed nothing.
-    package func isDelivered(_ number: UInt64) -> Bool {
-        self[number].map { $0.isDelivered || !$0.isCommitted } ?? true
     }
 
     /// Returns whether a deployment below `number` may still mark jobs.

@@ -14,6 +14,9 @@ package struct DeploymentMark: Hashable, Sendable {
         case replace = 2
         case restart = 3
         case delete = 4
+
+        /// Whether the job gets another definition, or loses its own.
+        package var isRelease: Bool { self != .keep && self != .restart }
     }
 
     package enum Phase: UInt8, Hashable, Sendable, CaseIterable {
@@ -65,6 +68,12 @@ package struct DeploymentMark: Hashable, Sendable {
     package var lastRevision: UInt64 = 0
     /// The fencing token of the last run that a deployment has seen working, or 0 (C32).
     package var provenToken: Token = 0
+    /// The rollback point that the deployment gives the job, unless it leaves the job's pool unchanged (C37).
+    package var point: RollbackPoint?
+    /// The point that an earlier deployment has given the job.
+    package var earlierPoint: RollbackPoint?
+    /// Whether the job has missed the change of a committed deployment, and no later one has reached it.
+    package var isBehind = false
     package var attempt: Attempt
     /// The requested change, once `attempt` has become its revert.
     @Indirect package var reverted: Attempt?
@@ -91,12 +100,18 @@ extension KeyRecord {
         self.job == nil && self.mark?.isPending == true && self.mark?.attempt.change == .create
     }
 
-    /// Whether the mark must be closed even if its deployment succeeds.
+    /// Whether the mark must be closed after its deployment has ended.
     ///
     /// Any other mark can do no harm, and staying open saves a write for each job.
     package var hasLooseMark: Bool {
         guard let mark = self.mark, !mark.isClosed else { return false }
         return self.job == nil || mark.attempt.phase != .succeeded
+    }
+
+    /// Whether a revert has found no earlier release for a job that its deployment had changed.
+    package var keepsRevertedRelease: Bool {
+        self.mark?.reverted?.change == .replace && self.mark?.attempt.change == .keep
+            && self.job?.revision?.lineage.release == self.fence
     }
 
     /// Returns whether the job is a migration whose run nothing but its user may end (C35).
@@ -119,20 +134,22 @@ extension KeyRecord {
         return isDown ? last : nil
     }
 
-    /// Ends the deployment's hold on the job.
-    ///
-    /// `isDelivered` is whether that deployment has made all of its changes, and they have worked.
-    package mutating func closeMark(isDelivered: Bool) {
-        guard let mark = self.mark, !mark.isClosed else { return }
-        // A rollback that stops halfway leaves some jobs on the release that it was taking back.
-        let isLeftBehind =
-            mark.isRestoration && mark.attempt.change != .keep && !mark.attempt.phase.isApplied
-        // mutant c37FailureUnconfirms: false
-        if !isDelivered, isLeftBehind || self.job?.revision?.lineage.release == mark.number {
-            self.job?.revision?.lineage.isConfirmed = false
+    /// Ends the deployment's hold on the job, and notes what it has left unfinished (C37).
+    package mutating func closeMark(isCommitted: Bool) {
+        guard var mark = self.mark, !mark.isClosed else { return }
+        let (change, phase) = (mark.attempt.change, mark.attempt.phase)
+        if !isCommitted, phase == .staged, !mark.isRevert {
+            (mark.point, mark.attempt.change) = (nil, .keep)
+        } else if change.isRelease, !phase.isApplied {
+            // An instance that is still needed can stay for good, and must not hold the point back.
+            if change != .delete || phase != .blocked { mark.isBehind = true }
+        } else if change.isRelease, phase != .succeeded {
+            self.totals = self.totals ?? RunTotals()
+            // mutant c37CutShortHasFailed: do { if phase == .started { self.mark?.isClosed = true; return } }
+            self.totals?.definitionRuns.hasFailed = true
         }
-        self.mark?.isClosed = true
-        self.mark?.target = nil
+        (mark.isClosed, mark.target) = (true, nil)
+        self.mark = mark
     }
 
     /// Notes the end of a run in the mark, after its restart has been decided (C36).
@@ -185,6 +202,14 @@ extension JobSpec {
     package func isMigration(hasDependent: Bool) -> Bool {
         self.isOneTime && (hasDependent || self.restart.condition == .never)
     }
+}
+
+extension DeploymentMark {
+    /// The fields that follow those of the mark's record.
+    static let trailingFields: [OptionalFieldCodec<Self>] = [
+        .init(128, \.point, RollbackPoint.codec), .init(129, \.earlierPoint, RollbackPoint.codec),
+        .init(130, \.isBehind, .bool, default: false),
+    ]
 }
 
 extension ByteWriter {

@@ -15,7 +15,7 @@ package struct DeploymentStep: Hashable, Sendable {
         case takeTurn(Token)
         /// Decides the outcome, provided that the job is still as the controller has seen it.
         case judge(Observation, DeploymentMark.Phase, note: String?)
-        case close(isDelivered: Bool, isCommitted: Bool)
+        case close(isCommitted: Bool)
     }
 
     package struct Staging: Hashable, Sendable {
@@ -23,7 +23,11 @@ package struct DeploymentStep: Hashable, Sendable {
         package var isInstance = false
         /// The `KeyRecord.fence` that the stager has read.
         package var owner: UInt64 = 0
-        package var isOwnerDelivered = true
+        package var isOwnerCommitted = true
+        /// The present rollback point of the job's pool if the deployment changes that pool, or the point of a rollback.
+        package var point: RollbackPoint?
+        /// Whether the base of `point` stays even if the job's record is sound.
+        package var keepsBase = false
         /// The revision that the job must have, if the client has named one (C25).
         package var expectedRevision: UInt64?
 
@@ -80,7 +84,8 @@ package struct DeploymentStep: Hashable, Sendable {
         var next = record
         if case .stage(let target, let staging) = self.action {
             guard next.removeAbandonedLock(isClosed) else { return .keep(.locked) }
-            return next.stage(target, for: self.number, staging) ? .write(next) : .keep(.conflict)
+            let isStaged = next.stage(target, for: self.number, staging, at: now)
+            return isStaged ? .write(next) : .keep(.conflict)
         }
         // mutant c34StepNamesDeployment: true
         let isOwn = record.fence == self.number
@@ -88,13 +93,10 @@ package struct DeploymentStep: Hashable, Sendable {
         // mutant c34StepNamesPhase: true
         let isCurrent = mark.isRevert == self.isRevert
         switch self.action {
-        case .close(let isDelivered, let isCommitted):
-            next.closeMark(isDelivered: isDelivered)
-            // Nobody has asked for this change, so `undo` must not take it for the latest one.
-            if !isCommitted { next.mark?.attempt.change = .keep }
+        case .close(let isCommitted): next.closeMark(isCommitted: isCommitted)
         case .revert(let target) where !mark.isRevert:
-            next.closeMark(isDelivered: false)
-            mark.reverted = mark.attempt
+            next.closeMark(isCommitted: true)
+            (mark.reverted, mark.isBehind) = (mark.attempt, next.mark?.isBehind == true)
             next.assign(target, to: mark)
         case .promote(let promotion) where isCurrent && mark.isPending:
             return record.promoting(promotion, hasTurn: false, at: now, counter, isClosed)
@@ -103,7 +105,10 @@ package struct DeploymentStep: Hashable, Sendable {
             promotion.hasDependent = mark.hasDependent
             return record.promoting(promotion, hasTurn: true, at: now, counter, isClosed)
         case .judge(record.observation, let phase, let note)
-        where isCurrent && phase != mark.attempt.phase:
+        where isCurrent && (phase != mark.attempt.phase || mark.attempt.hasRelapsed):
+            if phase == .succeeded, mark.attempt.hasRelapsed {
+                (mark.attempt.hasRelapsed, mark.attempt.failedRun) = (false, nil)
+            }
             (mark.attempt.phase, mark.attempt.note, mark.target) = (phase, note, nil)
             if phase == .succeeded, record.isServing { mark.provenToken = record.token }
             next.mark = mark
@@ -127,21 +132,45 @@ extension KeyRecord {
     }
 
     fileprivate mutating func stage(
-        _ target: DeploymentTarget, for number: UInt64, _ staging: DeploymentStep.Staging
+        _ target: DeploymentTarget, for number: UInt64, _ staging: DeploymentStep.Staging,
+        at now: WallTime
     ) -> Bool {
         // mutant c33OwnerIsNamed: true
         guard self.fence == staging.owner, self.fence < number else { return false }
         // mutant c25RevisionIsCompared: true
         let isExpected = staging.expectedRevision ?? self.revisionNumber == self.revisionNumber
         guard isExpected || target.action == .delete && self.job == nil else { return false }
-        self.closeMark(isDelivered: staging.isOwnerDelivered)
+        self.closeMark(isCommitted: staging.isOwnerCommitted)
         var mark = DeploymentMark(number, .keep)
         (mark.batch, mark.isInstance) = (staging.batch, staging.isInstance)
         mark.hasDependent = self.mark?.hasDependent == true
         mark.provenToken = self.mark?.provenToken ?? 0
         mark.lastRevision = max(self.revisionNumber, self.mark?.lastRevision ?? 0)
+        (mark.earlierPoint, mark.isBehind) = (self.rollbackPoint, self.mark?.isBehind == true)
+        if staging.point != nil || target.change(of: self.job).isRelease {
+            mark.point = self.nextPoint(before: number, staging, at: now)
+        }
         self.assign(target, to: mark)
         return true
+    }
+
+    /// Returns the rollback point that a deployment gives the job (C37).
+    private func nextPoint(
+        before number: UInt64, _ staging: DeploymentStep.Staging, at now: WallTime
+    )
+        -> RollbackPoint
+    {
+        var point = RollbackPoint(before: number)
+        // mutant c37SoundReleaseIsPoint: false
+        let isSound = self.isSound(tasks: nil, at: now)
+        if staging.keepsBase, let base = staging.point?.base {
+            // mutant c37RollbackKeepsPoint: point.base
+            point.base = min(base, point.chosenAt + 1)
+        } else if let own = self.rollbackPoint, !isSound {
+            let shared = staging.point.flatMap { $0.chosenAt == own.chosenAt ? $0.base : nil }
+            point.base = min(own.base, shared ?? own.base)
+        }
+        return point
     }
 
     fileprivate mutating func assign(_ target: DeploymentTarget, to mark: DeploymentMark) {
@@ -212,12 +241,13 @@ extension KeyRecord {
                 ? "has succeeded before, and is not run again"
                 : "is not run again, although it has not succeeded"
         }
+        if target.action != .restart { mark.isBehind = false }
         (mark.target, mark.hasDependent) = (nil, promotion.hasDependent)
         next.beginWatch(mark, promotion)
         return .write(next)
     }
 
-    /// Gives a new definition or set its revision, or adopts a revision that is not confirmed (C37).
+    /// Gives a new definition or set its revision (C25).
     private mutating func recordRevision(
         of target: DeploymentTarget, _ mark: inout DeploymentMark, replacing old: JobRevisionInfo?,
         at now: WallTime
@@ -229,15 +259,9 @@ extension KeyRecord {
             mark.lastRevision = min(max(revision.number, mark.lastRevision) + 1, Limits.counter)
             (revision.number, revision.set) = (mark.lastRevision, target.set ?? revision.set)
         }
-        if isNew { revision.appliedAt = now }
-        if let lineage = target.lineage {
-            revision.lineage = lineage
-        } else if isNew || !revision.lineage.isConfirmed && !mark.isRevert {
-            (revision.lineage.release, revision.lineage.isConfirmed) = (mark.number, true)
-            revision.lineage.fallback = old?.lastConfirmed ?? 0
-            revision.lineage.replaced = isNew ? old?.number ?? 0 : revision.number
-        } else if revision.lineage.replaced == old?.number {
-            revision.lineage.replaced = revision.number
+        if isNew {
+            (revision.appliedAt, revision.lineage) = (now, RevisionLineage())
+            (revision.lineage.release, revision.lineage.replaced) = (mark.number, old?.number ?? 0)
         }
         self.job?.revision = revision
     }
@@ -272,13 +296,16 @@ extension ByteWriter {
         self.write(step.isRevert)
         switch step.action {
         case .stage(let target, let staging):
-            self.write(UInt8(1))
+            self.write(UInt8(staging.point == nil ? 1 : 7))
             self.write(target)
             self.write(staging.batch)
             self.write(staging.isInstance)
             self.writeVarint(staging.owner)
-            self.write(staging.isOwnerDelivered)
+            self.write(staging.isOwnerCommitted)
             self.write(staging.expectedRevision) { $0.writeVarint($1) }
+            guard let point = staging.point else { break }
+            RollbackPoint.codec.write(&self, point)
+            self.write(staging.keepsBase)
         case .revert(let target):
             self.write(UInt8(2))
             self.write(target)
@@ -299,9 +326,10 @@ extension ByteWriter {
             self.write(observation.isServing)
             self.write(phase.rawValue)
             self.write(note) { $0.write($1) }
-        case .close(let isDelivered, let isCommitted):
+        case .close(let isCommitted):
             self.write(UInt8(6))
-            self.write(isDelivered)
+            // Only 1.0.0-rc2 reads this flag.
+            self.write(false)
             self.write(isCommitted)
         }
     }
@@ -313,13 +341,19 @@ extension ByteReader {
     }
 
     private mutating func stepAction() throws(WireFormatError) -> DeploymentStep.Action {
-        switch try self.byte() {
-        case 1:
+        let tag = try self.byte()
+        switch tag {
+        case 1, 7:
             let target = try self.deploymentTarget(EncodedJobSpec.init(bytes:))
             var staging = DeploymentStep.Staging()
             (staging.batch, staging.isInstance) = (try self.integer(), try self.bool())
-            (staging.owner, staging.isOwnerDelivered) = (try self.smallCounter(), try self.bool())
+            (staging.owner, staging.isOwnerCommitted) = (try self.smallCounter(), try self.bool())
             staging.expectedRevision = try self.bool() ? try self.varint() : nil
+            if tag == 7 {
+                (staging.point, staging.keepsBase) = (
+                    try RollbackPoint.codec.read(&self), try self.bool()
+                )
+            }
             return .stage(target, staging)
         case 2: return .revert(try self.deploymentTarget(EncodedJobSpec.init(bytes:)))
         case 3:
@@ -335,7 +369,7 @@ extension ByteReader {
                 phase: try self.tag(), token: try self.counter(), hasHolder: try self.bool(),
                 isServing: try self.bool())
             return .judge(observation, try self.tag(), note: try self.runMessage())
-        case 6: return .close(isDelivered: try self.bool(), isCommitted: try self.bool())
+        case 6: return .close(isCommitted: (try self.bool(), try self.bool()).1)
         default: throw .unknown
         }
     }

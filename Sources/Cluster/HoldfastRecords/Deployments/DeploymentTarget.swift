@@ -17,7 +17,7 @@ package struct DeploymentTarget: Hashable, Sendable {
     package var isRestoration = false
     /// Whether the restored definition is a one-time job that has succeeded.
     package var isComplete = false
-    /// The lineage that a restored revision regains, or `nil` to make the definition a new release.
+    /// The job's present lineage, if a rollback only repeats its definition.
     package var lineage: RevisionLineage?
 
     /// The specification that `define` installs.
@@ -65,9 +65,7 @@ package struct DeploymentTarget: Hashable, Sendable {
     /// Returns this target without its definition, for a job that already has it.
     var withoutDefinition: Self {
         var target = Self.keep
-        (target.set, target.isRestoration, target.lineage) = (
-            self.set, self.isRestoration, self.lineage
-        )
+        (target.set, target.isRestoration) = (self.set, self.isRestoration)
         return target
     }
 }

@@ -13,7 +13,9 @@ package struct JobRevision: Hashable, Sendable {
     package var status: Status
     /// Whether the definition is a one-time job that had succeeded when it was replaced.
     package var isComplete = false
-    /// The deployment that has pruned the job in this revision, or 0.
+    /// When the job was deleted in this revision, and the rollback point that the deletion has left.
+    package var deletion: RollbackPoint?
+    /// The deployment that has pruned the job under 1.0.0-rc2, or 0.
     package var prunedBy: UInt64 = 0
     /// The encoded specification.
     ///
@@ -31,8 +33,13 @@ package struct JobRevision: Hashable, Sendable {
         (self.info, self.status) = (try input.jobRevisionInfo(), try input.tag())
         (self.isComplete, self.prunedBy) = (try input.bool(), try input.smallCounter())
         self.definition = try input.blob(limit: Limits.jobBytes)
+        self = try input.read(trailing: Self.trailingFields, into: self)
         self.unknownFields = try input.finishWithUnknownFields()
     }
+
+    private static let trailingFields: [OptionalFieldCodec<Self>] = [
+        .init(128, \.deletion, RollbackPoint.codec)
+    ]
 
     fileprivate var bytes: [UInt8] {
         var out = ByteWriter()
@@ -41,6 +48,7 @@ package struct JobRevision: Hashable, Sendable {
         out.write(self.isComplete)
         out.writeVarint(self.prunedBy)
         out.write(self.definition)
+        out.write(trailing: Self.trailingFields, of: self)
         out.write(self.unknownFields)
         return out.bytes
     }
@@ -53,6 +61,8 @@ package struct JobRevision: Hashable, Sendable {
     }
 
     package var number: UInt64 { self.info.number }
+    /// The position of the deployment that has installed the revision (see `RollbackPoint`).
+    package var position: UInt64 { 2 * self.info.lineage.release }
 
     /// The specification, or `nil` if only a later release can read it.
     package var spec: JobSpec? { (try? EncodedJobSpec(bytes: self.definition))?.spec }
@@ -64,7 +74,6 @@ package struct JobRevision: Hashable, Sendable {
         spec.role = min(spec.role, role)
         var target = DeploymentTarget(spec)
         (target.isRestoration, target.isComplete) = (true, self.isComplete)
-        target.lineage = self.info.lineage
         return target
     }
 }
@@ -94,18 +103,25 @@ package struct RevisionHistory: StoredRecord, Hashable, Sendable {
         self.revisions.first { $0.number == number }
     }
 
-    /// Adds a revision that is about to be replaced or deleted, and drops the oldest ones that do not fit.
+    /// Adds a revision that is about to be replaced or deleted, and drops old ones that do not fit.
     ///
-    /// The newest revision stays, and so does the one that a rollback of its successor needs.
-    package mutating func save(_ revision: JobRevision) {
+    /// The newest revision stays, and so does the one that a rollback to `base` needs. Of the older half,
+    /// failed revisions and the copies that rollbacks have installed go first.
+    package mutating func save(_ revision: JobRevision, keeping base: UInt64) {
         var revision = revision
         revision.unknownFields = self[revision.number]?.unknownFields ?? UnknownFields()
         self.revisions = (self.revisions.filter { $0.number != revision.number } + [revision])
             .sorted { $0.number > $1.number }
-        let pinned = revision.info.lastConfirmed
+        let pinned = self.revisions.first { $0.position < base }?.number
         while self.revisions.count > Self.limit || self.bytes.count > Limits.entryBytes {
-            guard let index = self.revisions.dropFirst().lastIndex(where: { $0.number != pinned })
-            else { return }
+            let all = self.revisions
+            let candidates = all.indices.dropFirst().filter { all[$0].number != pinned }
+            let needless = candidates.last { index in
+                index >= Self.limit / 2
+                    && (all[index].status == .failed
+                        || all[(index + 1)...].contains { $0.definition == all[index].definition })
+            }
+            guard let index = needless ?? candidates.last else { return }
             self.revisions.remove(at: index)
         }
     }

@@ -23,12 +23,6 @@ package struct JobRevisionInfo: Hashable, Sendable {
         self.lineage = lineage
     }
 
-    /// The revision that a rollback of this one's successor restores, or 0 if none was ever confirmed.
-    package var lastConfirmed: UInt64 {
-        // mutant c37FallbackIsConfirmed: self.number
-        self.lineage.isConfirmed ? self.number : self.lineage.fallback
-    }
-
     /// Returns the reason why `set` is not a valid name of a set, or `nil` if it is valid.
     package static func validationError(forSet set: String) -> String? {
         let isValid =
@@ -39,18 +33,16 @@ package struct JobRevisionInfo: Hashable, Sendable {
     }
 }
 
-/// Which deployment has delivered a revision, and what a rollback replaces it with (C37).
-///
-/// A restored revision regains its lineage, so that the next rollback goes further back.
+/// The deployment that has installed a revision (C37).
 package struct RevisionLineage: Hashable, Sendable {
-    /// The number of the deployment.
+    /// The number of the deployment, which can also be a rollback.
     package var release: UInt64 = 0
-    /// `false` once that deployment is known to have ended without delivering all of its changes.
-    package var isConfirmed = true
-    /// The last confirmed revision before this one, or 0.
-    package var fallback: UInt64 = 0
-    /// The revision that the job had before that deployment, or 0 if it did not exist.
+    /// The revision that the job had before, or 0.
+    ///
+    /// Only 1.0.0-rc2 reads this field and the next two.
     package var replaced: UInt64 = 0
+    fileprivate var isConfirmed = true
+    fileprivate var fallback: UInt64 = 0
 
     package init() {}
 }

@@ -29,6 +29,7 @@ extension KeyRecord {
         out.writeVarint(self.definitionToken)
         out.write(self.mark) { $0.write($1) }
         out.write(self.writers)
+        if let mark = self.mark { out.write(trailing: DeploymentMark.trailingFields, of: mark) }
         out.write(self.unknownFields)
         return out.bytes
     }
@@ -72,6 +73,9 @@ extension KeyRecord {
         self.definitionToken = try input.varint()
         if try input.bool() { self.mark = try input.deploymentMark(decodeSpec) }
         self.requests = Requests(lastRequest, try input.recentWriters())
+        if let mark = self.mark {
+            self.mark = try input.read(trailing: DeploymentMark.trailingFields, into: mark)
+        }
         self.unknownFields = try input.finishWithUnknownFields()
     }
 }

@@ -183,7 +183,7 @@ package enum KeyRecordChange: Hashable, Sendable {
                 return .keep(.conflict)
             }
             // mutant c33DeletionClosesMark: ()
-            next.closeMark(isDelivered: true)
+            next.closeMark(isCommitted: true)
             next.endSchedule()
             next.forgetJob()
             next.lastRequest = request

@@ -11,7 +11,8 @@ struct ApplyCommand: ParsableCommand {
         abstract: "Create or update the jobs in jobs files.",
         discussion: """
             The cluster performs the deployment, and the command only watches it. It continues after \
-            Ctrl-C or a lost connection. A later deployment of the same jobs supersedes it.
+            Ctrl-C or a lost connection. A later deployment of the same jobs supersedes it, \
+            or is refused if this one has --auto-revert.
 
             Unchanged jobs are not restarted. Run 'holdfast diff' first to preview the changes. \
             Nothing is applied if a file has an error, if two files define the same job, or if a \
@@ -79,12 +80,17 @@ struct ApplyCommand: ParsableCommand {
         let comparison = JobsFileComparison(inputs, jobs, among: keys)
         plan.printKeptJobs()
         if let failure = comparison.renameFailure(plan, inputs) { throw failure }
-        if let rename = comparison.renames.first, self.autoRevert, self.options.noWait {
+        for rename in comparison.renames where self.autoRevert {
+            let hasDependent = jobs.jobs.contains { $0.spec.dependencies.contains(rename.new) }
+            guard self.options.noWait || hasDependent else { continue }
             throw CommandFailure(
-                summary: "cannot rename '\(rename.old.key)' with --auto-revert and --no-wait",
+                summary:
+                    "cannot rename '\(rename.old.key)' with --auto-revert and \(hasDependent ? "a dependent" : "--no-wait")",
                 why:
-                    "only this command can start the old job again after a revert; nothing was changed",
-                next: "leave out --no-wait", exitStatus: .usage)
+                    "the old job could start again only after a revert, and only by this command; nothing was changed",
+                next: hasDependent
+                    ? "apply the rename by itself, without --auto-revert" : "leave out --no-wait",
+                exitStatus: .usage)
         }
         comparison.printWarnings(plan, inputs)
         try self.confirm(plan, comparison)

@@ -4,6 +4,7 @@ internal import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastRecords
 internal import HoldfastSpec
+internal import Synchronization
 
 /// The options and logic shared by `apply` and `undo`, which start a deployment and watch it.
 struct ApplyOptions: ParsableArguments {
@@ -60,6 +61,7 @@ struct ApplyOptions: ParsableArguments {
             if !self.json { report.print($0, of: $1) }
         }
         let (deployment, rows, jobs) = (watcher.deployment, watcher.rows, jobs ?? [])
+        Self.printOutput(ofRevertedIn: rows, client)
         report.printSideEffects(rows, of: deployment)
         if self.json { try Output.json(ApplyResult(deployment: deployment, results: rows)) }
         try watcher.requireOwnOutcome()
@@ -71,6 +73,22 @@ struct ApplyOptions: ParsableArguments {
         guard !self.noWait else { return }
         if !warnsFirst { client.warnOfMissingPrerequisites(of: jobs) }
         Self.warnOfPortErrors(of: jobs, client)
+    }
+
+    /// Prints the end of the first failed run's output, because `show` has nothing to say after a revert.
+    private static func printOutput(
+        ofRevertedIn rows: [ApplyResult.JobResult], _ client: HoldfastClient
+    ) {
+        guard let row = rows.first(where: { $0.reverted == true && $0.runs == false }),
+            let run = row.failedRun, let key = try? Key(row.key)
+        else { return }
+        let output = Mutex<[UInt8]>([])
+        try? LogSelection(lines: 10, filter: JobLogReadOptions(runs: run.token...run.token))
+            .read(key, with: client) { chunk in output.withLock { $0 += chunk.bytes } }
+        for line in output.withLock({ $0 }).split(separator: 0x0A) {
+            Output.error(
+                TerminalSanitizer.sanitize("\(key) | \(String(decoding: line, as: UTF8.self))"))
+        }
     }
 
     /// Warns about the hosts that cannot open the ports of these jobs.

@@ -15,8 +15,8 @@ struct RevisionsCommand: ParsableCommand {
             failed, and 'untested' otherwise. CHANGES has the old and the new value of each field that \
             differs from the revision above. A definition that is applied again gets a new number.
 
-            Ten earlier revisions are kept, and the one that 'undo' restores is always among them. The \
-            revisions of a deleted job are kept for 30 days.
+            '(undo)' marks the rollback point, which 'undo' and 'apply --auto-revert' restore. It is always \
+            among the ten earlier revisions that are kept. The revisions of a deleted job are kept for 30 days.
 
             EXIT STATUS:
               0   Success.
@@ -48,7 +48,7 @@ struct RevisionsCommand: ParsableCommand {
             }
             return try Output.json(list)
         }
-        var table = Table(["REVISION", "STATUS", "APPLIED", "CHANGES"])
+        var table = Table(["REVISION", "STATUS", "DEPLOYMENT", "APPLIED", "CHANGES"])
         var previous: JobSpec?
         for revision in list.revisions.reversed() {
             let spec = try? revision.job?.spec(of: self.key)
@@ -60,12 +60,15 @@ struct RevisionsCommand: ParsableCommand {
                 .fields.map(Self.describe)
             }
             table.add([
-                .init("\(revision.revision)" + (revision.current ? " (current)" : "")),
+                .init(
+                    "\(revision.revision)" + (revision.current ? " (current)" : "")
+                        + (revision.undo == true ? " (undo)" : "")),
                 .init(revision.status.rawValue, revision.status.color),
+                .init(revision.deployment.map { "\($0)" } ?? ""),
                 .init(Formatting.localizingTimes(revision.applied)), .init(changes.first ?? ""),
             ])
             for change in changes.dropFirst() {
-                table.add([.init(""), .init(""), .init(""), .init(change)])
+                table.add([.init(""), .init(""), .init(""), .init(""), .init(change)])
             }
             previous = spec
         }

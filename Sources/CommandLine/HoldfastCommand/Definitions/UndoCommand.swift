@@ -2,24 +2,22 @@ internal import ArgumentParser
 internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
-internal import HoldfastRecords
 
 /// `holdfast undo`: takes the last release of some jobs back.
 struct UndoCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "undo",
-        abstract: "Roll back jobs to their previous release.",
+        abstract: "Return jobs to their rollback point.",
         discussion: """
-            Each job gets the revision that it had after its last successful deployment before the \
-            present one. Repeat the command to go further back. A deleted job is restored. Run \
-            'holdfast revisions JOB' to see the choices.
+            Each job or pool returns to its rollback point, which 'holdfast revisions JOB' marks. That \
+            is what it had before its last change or deletion, unless that had failed or was left \
+            unfinished. The point does not move, so repeating the command is safe. Jobs that you name \
+            together must have their points from the same deployment.
 
-            An instance takes its release back in its whole pool, including the instances that the \
-            release has added or removed. If the last deployment has not reached a job, or was \
-            reverted, the job stays as it is, and that deployment stops.
+            With --to, the first job gets that revision, and the others get what they had at that \
+            time. For a template, give a revision of its first instance.
 
-            With --to, only the named jobs change. For a template, give a revision of its first \
-            instance, and the others return to the same release.
+            If an open deployment of the jobs has --auto-revert, the command first reverts it.
 
             The cluster performs the rollback like 'holdfast apply', and the restored definitions get \
             new revision numbers. A migration is not run again.
@@ -27,13 +25,13 @@ struct UndoCommand: ParsableCommand {
             EXIT STATUS:
               0   The job was rolled back. It is running, or it stays stopped or scheduled.
               1   The job could not be rolled back or is not running, or the
-                  rollback was superseded.
+                  rollback was ambiguous or superseded.
               4   No suitable revision is available.
               69  There is no quorum, or the agent is unreachable.
               75  The outcome is unknown.
 
             EXAMPLES:
-              # Roll back to the previous release.
+              # Take back the last change.
               holdfast undo web
 
               # Roll back to revision 3.
@@ -50,31 +48,45 @@ struct UndoCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.options.connection.client()
-        // Only the agent knows the instances of a pool that was deleted.
-        let deleted = try self.keys.filter {
-            try $0.isTemplate && client.jobs(matching: $0).isEmpty
+        // Only the agent knows the jobs and instances that were deleted.
+        var keys: [String] = []
+        for pattern in self.keys {
+            let isName =
+                pattern.isLiteral && !pattern.description.contains("\\") || pattern.isTemplate
+            keys +=
+                try isName
+                ? [pattern.prefix]
+                : JobSelection([pattern], to: "roll back", client) { $0.revision != nil }.keys.map(
+                    \.text)
         }
-        let others = self.keys.filter { !deleted.contains($0) }
-        var keys = try JobSelection(others, to: "roll back", client) { $0.revision != nil }.keys
-        keys += try deleted.map { try Key($0.description) }
-        let names = Set(keys.map { $0.template ?? $0 })
-        guard self.to == nil || names.count == 1 else {
-            throw ValidationError("--to requires one job, or the instances of one template")
-        }
+        var seen = Set<ByteEqualString>()
         let request = UndoRequest(
-            keys: keys.map(\.text), revision: self.to, options: try self.options.deploymentOptions()
-        )
-        let watcher = try DeploymentWatcher(of: "the rollback", client) {
-            try await $0.call(EndpointRequest(.undoJobs, body: request))
+            keys: keys.filter { seen.insert(ByteEqualString($0)).inserted }, revision: self.to,
+            options: try self.options.deploymentOptions())
+        func submit() throws -> DeploymentWatcher {
+            try DeploymentWatcher(of: "the rollback", client) {
+                try await $0.call(EndpointRequest(.undoJobs, body: request))
+            }
+        }
+        var watcher = try submit()
+        while watcher.rows.isEmpty, watcher.deployment.ended == nil {
+            Output.error(
+                "holdfast: waiting for the revert of deployment \(watcher.deployment.number)")
+            try watcher.follow(waits: true, remedy: nil) { _, _ in }
+            CommandDeadline.restart()
+            watcher = try submit()
+        }
+        if self.to == nil, !watcher.rows.contains(where: \.isModified) {
+            Output.error(
+                "holdfast: nothing changes, because this is the rollback point; --to goes further back"
+            )
         }
         for row in watcher.rows {
             let name = TerminalSanitizer.shellQuote(row.key)
             if let revision = row.restoredRevision {
                 Output.error("holdfast: restoring revision \(revision) of \(name)")
             } else if let revision = row.revision {
-                Output.error(
-                    "holdfast: \(name) keeps revision \(revision)"
-                )
+                Output.error("holdfast: \(name) keeps revision \(revision)")
             }
         }
         try self.options.report(watcher, of: nil, client)

@@ -123,7 +123,9 @@ struct LogsCommand: ParsableCommand {
                 history = try RunHistoryTable(of: key, client, withTicks: self.at != nil)
             } catch {
                 // A log can outlive its job. If there is none, its request fails in the same way.
-                guard error.status == 404, self.token == nil, self.at == nil else { throw error }
+                guard error.status == 404, self.at == nil, Token(self.token ?? "0") != nil else {
+                    throw error
+                }
             }
             if !isSingleJob { history.formatter = .local }
             guard let query = try self.makeQuery(history) else { return nil }

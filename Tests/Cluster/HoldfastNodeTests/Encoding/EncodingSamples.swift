@@ -145,10 +145,12 @@ enum EncodingSamples {
         leaseDuration: .seconds(6))
 
     private static var steps: [KeyRecordChange] {
+        var staging = DeploymentStep.Staging()
+        (staging.point, staging.keepsBase) = (RollbackPoint(before: 3), true)
         let actions: [DeploymentStep.Action] = [
             .stage(DeploymentTarget(plain, set: "h1:/jobs.yaml"), .init()), .revert(.delete),
             .promote(.init()),
-            .takeTurn(7), .close(isDelivered: false, isCommitted: true),
+            .takeTurn(7), .close(isCommitted: true), .stage(.delete, staging),
         ]
         return
             (actions.map { DeploymentStep(4, $0) } + [.judge(KeyRecord(), .failed, "is stopped")])

@@ -69,23 +69,75 @@ final class DeploymentTests {
     @Test("A deleted instance returns only on the release of its pool")
     func deletedInstance() throws {
         try self.deployPool([("a", 3), ("b", 2), ("c", 2)])
-        #expect(try self.run("undo w@3", status: 1).contains("would be left mixed"))
-        for line in ["delete w@2", "undo w@1", "undo w@2"] { try self.run(line) }
-        #expect(try self.pool() == "bb")
+        #expect(try self.run("undo w@3", status: 1).contains("run 'holdfast undo w@'"))
+        for line in ["delete w@2", "undo w@"] { try self.run(line) }
+        #expect(try self.pool() == "cc")
         try self.run("delete w@ --yes")
         try self.run("undo w@")
-        #expect(try self.pool() == "bb")
+        #expect(try self.pool() == "cc")
         try self.run("undo other@", status: 4)
     }
 
-    @Test("undo --to takes a whole pool to one release, which undo takes back again")
+    @Test("undo --to takes a whole pool to one release, which becomes its rollback point")
     func chosenRelease() throws {
         try self.deployPool([("a", 1), ("b", 2), ("c", 2)])
-        try self.run("undo w@ --to 1", status: 4)
-        try self.run("undo w@ --to 2")
-        #expect(try self.pool() == "bb")
-        try self.run("undo w@")
-        #expect(try self.pool() == "cc")
+        for (line, expected) in [("--to 1", "a"), ("--to 2", "bb"), ("--no-wait", "bb")] {
+            try self.run("undo w@ \(line)")
+            #expect(try self.pool() == expected)
+        }
+        try self.run("undo w@ --to 99", status: 4)
+        // The first rollback has installed revision 4 of the first instance, and then the pool has grown.
+        try self.deployPool([("b", 3), ("d", 3)])
+        try self.run("undo w@ --to 4")
+        #expect(try self.pool() == "a")
+    }
+
+    @Test("A job does not take a port whose owner has not given it up")
+    func takenPort() throws {
+        let gate = "gate: {start: automatic, restart: never, hosts: {require: {gpu: x}}}"
+        try self.write("a.yaml", jobs: "{a: {port: 8080}}")
+        try self.run("apply a.yaml")
+        try self.write(
+            "a.yaml", jobs: "{\(gate), a: {port: 8081, depends_on: gate}, b: {port: 8080, nice: 1}}"
+        )
+        try self.run("apply a.yaml --timeout 200ms", status: 1)
+        #expect(try self.keys() == ["a", "gate"])
+    }
+
+    @Test("Jobs with different rollback points are refused, with a command that works")
+    func differentPoints() throws {
+        for (x, y) in [("a", "a"), ("b", "b"), ("c", "b")] {
+            try self.write(
+                "a.yaml", jobs: "{x: {command: [/bin/echo, \(x)]}, y: {command: [/bin/ls, \(y)]}}")
+            try self.run("apply a.yaml")
+        }
+        #expect(try self.run("revisions x").contains("2 (undo)"))
+        #expect(try self.run("undo x y", status: 1).contains("'holdfast undo x y --to 1'"))
+        try self.run("undo x y --to 1")
+        #expect(try self.pool() == "aa")
+        for line in ["delete x y", "undo x y", "undo x y"] { try self.run(line) }
+        #expect(try self.pool() == "aa")
+    }
+
+    @Test(
+        "A deployment with --auto-revert refuses another apply, and undo or a deletion reverts it")
+    func protectedRevert() throws {
+        for line in ["undo x", "delete y"] {
+            try self.write("a.yaml", jobs: "{x: {command: [/bin/echo, a]}}")
+            try self.run("apply a.yaml")
+            let stuck = "start: automatic, hosts: {require: {gpu: x}}"
+            try self.write("a.yaml", jobs: "{x: {command: [/bin/echo, b]}, y: {\(stuck)}}")
+            try self.run("apply a.yaml --auto-revert --timeout 1h --no-wait")
+            #expect(
+                try self.run("apply a.yaml", status: 1).contains(
+                    "revert it now with 'holdfast undo"))
+            let number = try #require(
+                self.server.call(EndpointRequest(.status)).deployments?.last?.number)
+            try self.run(line)
+            let row = try self.server.call(
+                EndpointRequest(.getDeployment, "\(number)").with(.wait, .seconds(60)))
+            #expect(try row.state == .failed && row.reverted == true && self.pool() == "a")
+        }
     }
 
     @Test("A stop fails a deployment, whose revert restores the job's set and ends with the job")
@@ -245,15 +297,16 @@ final class DeploymentTests {
         #expect(try self.run("revisions y").hasSuffix("set: example.com/ops/jobs:prod/a.yaml\n"))
     }
 
-    @Test("undo goes back one release at a time, with the instances that it has added or removed")
+    @Test("undo restores the instances of the rollback point, however often it is repeated")
     func repeatedUndo() throws {
-        try self.deployPool([("a", 2), ("b", 3), ("b", 1), ("a", 2)])
-        #expect(try self.run("revisions w@1").split(separator: "\n").count == 5)
-        for expected in ["b", "bbb", "aa"] {
-            try self.run("undo w@")
-            #expect(try self.pool() == expected)
+        try self.deployPool([("a", 2), ("b", 3), ("b", 1)])
+        for isRepeated in [false, true] {
+            #expect(try self.run("undo w@").contains("nothing changes") == isRepeated)
+            #expect(try self.pool() == "bbb")
         }
-        #expect(try self.run("undo w@", status: 4).contains("no earlier release"))
+        try self.deployPool([("a", 4)])
+        try self.run("undo w@")
+        #expect(try self.pool() == "bbb")
     }
 
     @Test("undo neither splits a pool nor deletes it, whatever else has its template")
@@ -264,7 +317,7 @@ final class DeploymentTests {
         try self.run("undo w@", status: 4)
         try self.write("a.yaml", jobs: "{w@: {instances: 3}}")
         try self.run("apply a.yaml")
-        #expect(try self.run("undo w@1", status: 1).contains("has a later release"))
+        #expect(try self.run("undo w@1", status: 1).contains("have one rollback point"))
         #expect(try self.keys() == ["w@1", "w@2", "w@3", "w@debug"])
     }
 

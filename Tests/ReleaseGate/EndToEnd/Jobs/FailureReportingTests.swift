@@ -186,7 +186,7 @@ extension EndToEndTests {
             }
         }
 
-        @Test("undo and --auto-revert return to the good revision, but never replace a newer one")
+        @Test("undo and --auto-revert return to the good revision, and nothing cancels a revert")
         func rollbacks() throws {
             try Cluster.runFormed(.init(size: 1)) { cluster in
                 func apply(_ jobs: String, _ options: String = "") -> String {
@@ -203,7 +203,7 @@ extension EndToEndTests {
                     apply("web: {command: [/no/2]}", "--auto-revert"), status: 1,
                     prints: "did not change the job", "holdfast undo web")
                 try cluster.expectCommand("holdfast undo web", prints: "revision 1 of web")
-                try cluster.expectCommand("holdfast undo web", status: 4, prints: "add --to")
+                try cluster.expectCommand("holdfast undo web", prints: "nothing changes", "--to")
 
                 let broken =
                     "web: {shell: sleep 1; exit 1}, new: {command: [/no/3]}, "
@@ -222,14 +222,15 @@ extension EndToEndTests {
                 #expect(migration.contains("holdfast undo once"))
                 try cluster.expectCommand("holdfast undo once", prints: "is not run again")
 
-                // A second deployment replaces the job while the first still watches it.
+                // A second deployment is refused while the first still watches the job.
                 let slow = apply(
                     "web: {shell: sleep 1002}", "--auto-revert --min-healthy-time 60s")
                 try cluster.expectCommand(
                     "(\(slow)) 2>&1 & for i in $(seq 300); do holdfast get web | grep -q 1002 && "
                         + "break; sleep 0.1; done; holdfast whereis web --timeout 30s; sleep 1; "
-                        + apply("web: {shell: sleep 1003}") + "; wait; holdfast get web",
-                    prints: "was superseded", "sleep 1003")
+                        + apply("web: {shell: sleep 1003}")
+                        + " 2>&1; holdfast undo web; wait; holdfast get web",
+                    prints: "waiting for web to stay ready", "web was undone", "sleep 1001")
             }
         }
 

@@ -36,17 +36,14 @@ struct DeploymentCheckerState: Sendable {
     var succeededSteps: Set<Step> = []
     /// When a changed job has first failed in each deployment.
     var failedAt: [UInt64: VirtualTime] = [:]
-    /// The command of each job when a deployment last delivered it.
-    var deliveredCommands: [Key: [String]] = [:]
     var hasDelivered = false
-    /// Whether every release of the pool that a rollback can reach has the same command on all instances.
-    var isPoolUniform = true
+    var rollbacks = RollbackCheckerState()
 
     /// Forgets what the recovered cluster may have lost.
     mutating func reset() {
         self.lostNumber = max(self.lostNumber, self.ledger.counter)
         (self.ledger, self.records, self.latest) = (DeploymentLedger(in: nil), [:], [:])
-        (self.deliveredCommands, self.isPoolUniform, self.hasInterference) = ([:], false, true)
+        (self.rollbacks, self.hasInterference) = (RollbackCheckerState(), true)
     }
 }
 
@@ -81,13 +78,18 @@ extension InvariantChecker {
             let (old, jobs) = (before[row.number], self.deployments.requests[row.nonce] ?? [])
             if row.isCommitted, self.deployments.committed.insert(row.number).inserted {
                 self.checkCommit(of: row, jobs)
+                self.checkRollbacks(atCommitOf: row, jobs)
             }
             if row.isCommitted, row.options.kind != .restart,
                 ledger[row.successor]?.options.kind == .restart
             {
                 self.fail(.laterDeploymentWins, "a restart has superseded deployment \(row.number)")
             }
-            if row.isDelivered, old?.isDelivered != true { self.checkDelivery(by: row, jobs) }
+            if row.state != old?.state, old?.state != .pruning,
+                row.state == .pruning || row.state == .succeeded
+            {
+                self.checkDelivery(by: row, jobs)
+            }
             if !row.isOpen, old?.isOpen != false, row.isCommitted { self.checkEnd(of: row, jobs) }
         }
     }
@@ -116,10 +118,6 @@ extension InvariantChecker {
         for job in jobs {
             let record = self.deployments.records[job.key] ?? KeyRecord()
             guard let spec = job.target.spec, record.fence <= row.number else { continue }
-            // Without any confirmed revision, `undo` restores another one, which it does not confirm.
-            let isConfirmed = job.target.lineage?.isConfirmed != false
-            self.deployments.deliveredCommands[job.key] = isConfirmed ? spec.command : nil
-            if !isConfirmed, job.key.template != nil { self.deployments.isPoolUniform = false }
             guard record.job != nil || !self.deployments.hasInterference else { continue }
             if record.job?.spec.command != spec.command {
                 self.fail(.successIsTrue, "\(row.summary), but \(job.key) lacks its definition")
@@ -134,65 +132,34 @@ extension InvariantChecker {
         }
     }
 
-    /// Checks that a rollback leaves the recorded release, and only one in the pool.
+    /// Checks that the right jobs were deleted.
     private mutating func checkEnd(of row: Deployment, _ jobs: [DeploymentRequest.Job]) {
+        self.checkRollbacks(atEndOf: row)
         for key in DeploymentWorkload.keys
         where row.isReverted == true && !self.deployments.hasInterference {
             guard let mark = self.deployments.records[key]?.mark, mark.number == row.number,
-                mark.attempt.change == .delete, mark.reverted?.change != .create
+                mark.attempt.change == .delete, mark.reverted?.change != .create,
+                key.template == nil
             else { continue }
             self.fail(.successIsTrue, "\(row.summary), and has deleted the existing job \(key)")
         }
-        let (records, hasPool) = (
-            self.deployments.records, jobs.contains { $0.key.template != nil }
-        )
         for job in jobs where row.state == .succeeded && job.target.action == .delete {
-            guard let record = records[job.key], record.fence <= row.number else { continue }
-            self.deployments.deliveredCommands[job.key] = nil
-            if record.job != nil, record.mark?.attempt.phase != .blocked {
-                self.fail(.successIsTrue, "\(row.summary), but \(job.key) still exists")
-            }
-        }
-        let isPartial = row.state != .succeeded && (row.options.kind == .undo || row.isDelivered)
-        if isPartial || row.isReverted == false || self.deployments.hasInterference {
-            // Some jobs have a confirmed revision that no deployment has delivered to all.
-            for job in jobs { self.deployments.deliveredCommands[job.key] = nil }
-            if isPartial { self.deployments.isPoolUniform = false }
-        }
-        if !self.deployments.hasDelivered { self.deployments.isPoolUniform = false }
-        guard !self.deployments.hasInterference else { return }
-        for job in jobs where row.isReverted == true {
-            guard let expected = self.deployments.deliveredCommands[job.key],
-                let record = records[job.key],
-                record.fence == row.number, let command = record.job?.spec.command,
-                command != expected
+            guard let record = self.deployments.records[job.key], record.fence <= row.number,
+                record.job != nil, record.mark?.attempt.phase != .blocked
             else { continue }
-            self.fail(
-                .successIsTrue, "\(row.summary), but \(job.key) has \(command), not \(expected)")
-        }
-        guard hasPool, self.deployments.isPoolUniform,
-            row.isReverted == true || row.state == .succeeded && row.options.kind == .undo
-        else { return }
-        // A revert keeps an instance that an earlier deployment has added, and `status` then warns.
-        let instances = DeploymentWorkload.pool.filter {
-            row.options.kind == .undo || self.deployments.deliveredCommands[$0] != nil
-        }
-        let commands = Set(instances.compactMap { records[$0]?.job?.spec.command })
-        if commands.count > 1
-            || commands.isEmpty && row.options.kind == .undo && self.deployments.hasDelivered
-        {
-            self.fail(.successIsTrue, "\(row.summary), but the pool has \(commands.count) releases")
+            self.fail(.successIsTrue, "\(row.summary), but \(job.key) still exists")
         }
     }
 
     // MARK: The jobs
 
     private mutating func noteUptime(of key: Key) {
-        // Clocks drift, so the limit is a little below the minimum healthy time.
         guard let since = self.deployments.readySince[key],
-            self.now - since >= self.deployments.minimumHealthyTime * 9 / 10,
             let command = self.deployments.records[key]?.job?.spec.command
         else { return }
+        self.noteReadyTime(self.now - since, of: key, command)
+        // Clocks drift, so the limit is a little below the minimum healthy time.
+        guard self.now - since >= self.deployments.minimumHealthyTime * 9 / 10 else { return }
         self.deployments.provenCommands[key, default: []].insert(command)
     }
 
@@ -220,6 +187,7 @@ extension InvariantChecker {
         guard let mark = record.mark, known != nil || self.deployments.lostNumber == 0 else {
             return
         }
+        self.checkRollbacks(of: key, from: before, to: record)
         let step = DeploymentCheckerState.Step(
             key: key, number: mark.number, isRevert: mark.isRevert)
         if mark.attempt.phase == .succeeded || mark.attempt.hasRelapsed {

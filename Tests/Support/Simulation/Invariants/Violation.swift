@@ -120,6 +120,22 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         case startsNeedCallers = "I66"
         /// Once callers and processes have ended, only the template and the stopped keys remain.
         case keysAreForgotten = "I67"
+        /// A rollback never installs a version that had failed, or was never tested, when the next change arrived.
+        case failedReleaseStaysOut = "I68"
+        /// Jobs that worked when a deployment changed them get exactly that back.
+        case workingReleaseReturns = "I69"
+        /// A repeated or overlapping `undo` aims at the same definitions.
+        case undoIsRepeatable = "I70"
+        /// Jobs that are undone together get what they had at one moment, and a pool gets one release.
+        case rollbackIsWhole = "I71"
+        /// A deployment that reverts on failure is neither superseded nor left with a bad change.
+        case revertIsKept = "I72"
+        /// No existing instance gets a release while a sibling has yet to prove it.
+        case oneInstanceAtATime = "I73"
+        /// No deployment stops a working job for a definition whose dependency is missing.
+        case stopCanBeFollowed = "I74"
+        /// A revert leaves alone what its deployment was not asked to change.
+        case revertKeepsScope = "I75"
         /// A view allocates each sequence number once, and none that a member knows to be in use.
         case allocatedOnce = "N3"
         /// A returned sequence number is durable on all members of the view.

@@ -67,12 +67,24 @@ package struct DeploymentScenario {
         self.send(jobs.map { .init($0, $1) }, continues: true)
     }
 
-    package mutating func undo(_ key: Key) {
-        guard let cache = self.simulation.controllers.agents[1]?.cache else { return }
-        let all = key.template == nil ? [key] : Self.pool
-        self.options.kind = .undo
-        let plan = RollbackPlan(undoing: [key], among: all, as: self.options.role, cache)
-        self.send(plan.jobs.map(DeploymentRequest.Job.init))
+    /// Rolls back some jobs and their pools, unless that is refused.
+    package mutating func undo(_ keys: Key...) {
+        guard let cache = self.simulation.controllers.agents[1]?.cache,
+            let jobs = try? RollbackGroup.plan(
+                undoing: keys.map(\.group), to: nil, as: self.options.role, cache,
+                at: cache.health.clusterTime)
+        else { return self.simulation.checker.checkRefusedUndo(of: keys.map(\.group)) }
+        let options = self.options
+        (self.options.kind, self.options.revertsOnFailure) = (.undo, false)
+        self.send(jobs)
+        self.options = options
+    }
+
+    /// Lets a user delete a job.
+    package mutating func delete(_ key: Key) {
+        self.simulation.checker.deployments.hasInterference = true
+        self.simulation.request(.change(key, .remove), on: 0)
+        self.simulation.run(for: .seconds(3))
     }
 
     /// Runs for some time, and requires that an instance keeps its run.
@@ -89,7 +101,7 @@ package struct DeploymentScenario {
             $0.checker.deployments.ledger.rows.allSatisfy(\.isSettled)
         }
         self.simulation.run(for: .seconds(1))
-        let row = self.simulation.checker.deployments.ledger.rows.last
+        let row = self.simulation.checker.deployments.ledger.rows.last(where: \.isCommitted)
         guard self.simulation.violation == nil, !hasEnded || row?.state != state else { return }
         self.simulation.checker.fail(
             hasEnded ? .successIsTrue : .deploymentsEnd,

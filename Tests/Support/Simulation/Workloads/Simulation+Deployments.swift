@@ -60,7 +60,7 @@ extension Simulation {
     private mutating func actAsDeployer() {
         let host = self.random.below(self.hosts.count)
         let key = self.random.pick(DeploymentWorkload.keys)
-        switch self.random.below(25) {
+        switch self.random.below(30) {
         case 0..<9: self.applyRelease(isGood: self.random.chance(0.5))
         case 9..<11: self.apply(self.deployments.releases[self.deployments.releases.count - 1])
         case 11..<13: self.apply(self.random.pick(self.deployments.releases))
@@ -71,7 +71,7 @@ extension Simulation {
             job.expectedRevision =
                 self.controllers.agents[host]?.cache.keys[job.key]?.record.revisionNumber
             self.deploy([job], options, on: host)
-        case 14..<18: self.undo(on: host)
+        case 14..<18, 25: self.undo(on: host)
         case 18:
             let jobs = DeploymentWorkload.pool.filter { self.chosen($0)?.job != nil }
             self.deploy(jobs.map { .init($0, .restart) }, self.drawOptions(.restart), on: host)
@@ -93,11 +93,25 @@ extension Simulation {
                     .init($0, jobs.contains($0) ? DeploymentTarget(spec) : .delete)
                 },
                 options, on: host)
+        case 26, 27: self.endChild(of: self.random.pick(DeploymentWorkload.pool), code: 1)
+        case 28: self.apply(self.deployments.releases[self.deployments.releases.count - 1])
+        case 29 where self.checker.deployments.hasInterference: self.dropDatabase(on: host)
         case _ where self.checker.deployments.hasInterference:
             self.sendLater(
                 .change(key, self.random.pick([.stop, .start, .start, .remove])), nil, on: host)
         default: break
         }
+    }
+
+    /// Deletes the worker's dependency, and applies a bad release that no longer needs it.
+    private mutating func dropDatabase(on host: Int) {
+        guard var release = self.deployments.releases.last else { return }
+        self.sendLater(.change(DeploymentWorkload.database, .remove), nil, on: host)
+        release[DeploymentWorkload.database] = nil
+        release[DeploymentWorkload.worker] = self.drawService(isGood: true)
+        release[DeploymentWorkload.backfill] = self.drawService(isGood: false)
+        release[DeploymentWorkload.backfill]?.dependencies = [DeploymentWorkload.worker]
+        self.apply(release)
     }
 
     private mutating func drawService(isGood: Bool) -> JobSpec {
@@ -206,26 +220,41 @@ extension Simulation {
             })
         else { return }
         let options = self.drawOptions(.undo)
+        let pool = DeploymentWorkload.pool[0]
         let other = self.random.pick([DeploymentWorkload.migration, DeploymentWorkload.database])
-        let namedCount = self.random.pick([1, 4, 4])
-        let plans = [DeploymentWorkload.pool, [other]].compactMap { keys in
-            let named = keys.filter { cache.keys[$0]?.record.job != nil }.prefix(namedCount)
-            return named.isEmpty
-                ? nil : RollbackPlan(undoing: Set(named), among: keys, as: options.role, cache)
+        let name = self.random.chance(0.1) ? pool : pool.group
+        let named = self.random.pick([[name], [other], [name, other], [other, name]])
+        let saved = RevisionHistory(
+            in: cache.entries[RevisionHistory.entry(of: named[0] == name ? pool : other)]?.record)
+        let number =
+            self.random.chance(0.2)
+            ? saved.revisions.dropFirst(self.random.below(3)).first?.number : nil
+        guard
+            let jobs = try? RollbackGroup.plan(
+                undoing: named, to: number, as: options.role, cache, at: cache.health.clusterTime)
+        else {
+            if number == nil { self.checker.checkRefusedUndo(of: named) }
+            return
         }
-        let jobs = plans.filter { !$0.isFirstRelease && $0.lost.isEmpty && $0.laterInstance == nil }
-            .flatMap(\.jobs)
-        self.deploy(jobs.map(DeploymentRequest.Job.init), options, on: host)
+        let request = DeploymentRequest(options, jobs, nonce: self.random.next())
+        if number != nil {
+            self.checker.deployments.rollbacks.chosenNonces.insert(request.nonce)
+            if named.contains(pool) { self.checker.deployments.rollbacks.hasOddInstance = true }
+        }
+        self.deploy(request, on: host)
+    }
+
+    private mutating func deploy(_ request: DeploymentRequest, on host: Int) {
+        self.checker.deployments.requests[request.nonce] = request.jobs
+        self.log(host, "client", "starts \(request.options.kind) with \(request.options)")
+        self.submit(.deploy(request), on: host)
     }
 
     private mutating func deploy(
         _ jobs: [DeploymentRequest.Job], _ options: Deployment.Options, on host: Int
     ) {
         guard !jobs.isEmpty else { return }
-        let request = DeploymentRequest(options, jobs, nonce: self.random.next())
-        self.checker.deployments.requests[request.nonce] = jobs
-        self.log(host, "client", "starts \(options.kind) with \(options)")
-        self.submit(.deploy(request), on: host)
+        self.deploy(DeploymentRequest(options, jobs, nonce: self.random.next()), on: host)
     }
 
     /// Checks the reply to a batch, and sends the next one.
