@@ -56,7 +56,7 @@ extension MutationTest {
             $0.awaitEnd(as: .failed)
         },
         Self.scripted(
-            .c36ChangedSiblingIsAwaited, "an instance ends out of turn", .stopsDoNotOverlap
+            .c36ChangedSiblingIsAwaited, "an instance ends out of turn", .oneInstanceAtATime
         ) {
             let target = (($0.simulation.holder(of: Jobs.pool[2]) ?? 0) + 1) % 3
             $0.simulation.request(
@@ -68,7 +68,9 @@ extension MutationTest {
             guard $0.simulation.chosen(Jobs.pool[0])?.mark?.attempt.phase == .waiting else {
                 return
             }
-            for key in Jobs.pool.dropFirst() { $0.simulation.endChild(of: key, code: 1) }
+            // A broken instance changes beside a waiting one only if that is the last that is ready.
+            $0.interfere(with: Jobs.pool[2], .stop)
+            $0.simulation.endChild(of: Jobs.pool[1], code: 1)
             $0.expectUnchanged(Jobs.pool[0], for: .seconds(18))
             $0.awaitEnd(as: .succeeded)
         },
@@ -178,7 +180,8 @@ extension MutationTest {
         {
             $0.apply(Jobs.release(1, of: [Jobs.newJob], after: Jobs.database))
             $0.awaitEnd(as: .succeeded)
-            $0.delete(Jobs.database)
+            $0.interfere(with: Jobs.database, .remove)
+            $0.simulation.run(for: .seconds(3))
             $0.options.revertsOnFailure = true
             $0.apply(
                 Jobs.release(2, of: [Jobs.newJob])

@@ -1,6 +1,6 @@
 import HoldfastControllers
 package import HoldfastCore
-import HoldfastNode
+package import HoldfastNode
 package import HoldfastRecords
 
 /// A cluster without random faults or clients, which has a working release and is deployed to by a script.
@@ -80,11 +80,10 @@ package struct DeploymentScenario {
         self.options = options
     }
 
-    /// Lets a user delete a job.
-    package mutating func delete(_ key: Key) {
+    /// Lets a user stop or delete a job.
+    package mutating func interfere(with key: Key, _ change: RequestedJobChange) {
         self.simulation.checker.deployments.hasInterference = true
-        self.simulation.request(.change(key, .remove), on: 0)
-        self.simulation.run(for: .seconds(3))
+        self.simulation.request(.change(key, change), on: 0)
     }
 
     /// Runs for some time, and requires that an instance keeps its run.
