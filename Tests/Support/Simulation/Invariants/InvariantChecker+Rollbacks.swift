@@ -24,6 +24,8 @@ struct RollbackCheckerState: Sendable {
     var uptimes: [Key: [[String]: Duration]] = [:]
     /// The jobs that have missed a committed change.
     var missed: Set<Key> = []
+    /// When each job was last deleted.
+    var deletedAt: [Key: VirtualTime] = [:]
     /// The nonces of the rollbacks with `--to`.
     var chosenNonces: Set<UInt64> = []
     /// Whether a pool has kept an instance that should have been deleted, or had one rolled back by itself.
@@ -162,6 +164,7 @@ extension InvariantChecker {
     }
 
     mutating func checkRollbacks(of key: Key, from before: KeyRecord, to record: KeyRecord) {
+        if before.job != nil, record.job == nil { self.rollbacks.deletedAt[key] = self.now }
         guard let mark = record.mark else { return }
         if let old = before.mark, old.number != mark.number || old.isRevert != mark.isRevert {
             self.noteEnd(of: old, in: before, key)
@@ -186,9 +189,11 @@ extension InvariantChecker {
         guard self.deployments.isCalm, let old = before.job?.spec, let spec = record.job?.spec,
             old.command != spec.command
         else { return }
+        // A user's deletion can overtake a step that is in flight.
         if before.isServing, before.restarts == 0,
             let missing = spec.dependencies.first(where: {
                 self.deployments.records[$0]?.job == nil
+                    && self.now - (self.rollbacks.deletedAt[$0] ?? .zero) > .milliseconds(200)
             })
         {
             self.fail(.stopCanBeFollowed, "\(row.summary), and stops \(key) without \(missing)")
