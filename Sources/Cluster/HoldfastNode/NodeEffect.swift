@@ -74,7 +74,10 @@ package enum NodeEffect: Equatable, Sendable {
 
 /// The node's response to a `NodeRequest`.
 package enum NodeResponse: Equatable, Sendable {
-    /// The chosen record of a key that a change wrote or a read found.
+    /// The chosen record of a key that a read has found, or that includes a change.
+    ///
+    /// After a retry or in a batch, later changes can have followed (P9). What a change itself did must
+    /// therefore come from its request, or from a field that names that request or its run.
     indirect case chosen(KeyRecord?)
     /// The change was rejected because of the given chosen record.
     indirect case refused(KeyRecordChange.Refusal, KeyRecord?)

@@ -41,7 +41,8 @@ extension JobService {
             auditor.record("move to \(host)", of: key, response)
             var token = Token.max
             switch response {
-            case .chosen(let record?), .refused(.already, let record?): token = record.token
+            case .chosen(let record?): token = record.move?.token ?? record.token
+            case .refused(.already, let record?): token = record.token
             case .refused(.notWanted, let record?):
                 let failure = Self.immovableError(key, record)
                 if let failure { return completion(.failure(failure)) }

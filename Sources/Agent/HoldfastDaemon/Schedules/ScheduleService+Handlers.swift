@@ -17,7 +17,10 @@ extension ScheduleService {
         }
         router.handle(.explainTick) { self.explainTick($0[.key], at: $0[.tickTime], $0.reply) }
         router.handle(.tickHistory) { self.history($0[.key], $0.reply) }
-        router.handle(.runNow) { self.change($0, .runNow, auditedAs: "run-now") }
+        router.handle(.runNow) {
+            let now = self.node.cache.clusterTime(at: NodeDriver.now())
+            self.change($0, .runNow(at: now), auditedAs: "run-now")
+        }
         router.handle(.pauseSchedule) { request in
             let duration = request[.pauseDuration]
             let note = try Self.pauseNote(request[.note], for: request[.key])

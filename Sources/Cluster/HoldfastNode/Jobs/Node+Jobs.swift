@@ -384,6 +384,9 @@ extension Node {
     private func launchSpec(for record: KeyRecord) -> JobSpec? {
         guard let job = record.job, record.holder?.session == self.localSessionID, self.mayLaunch
         else { return nil }
+        // P9: the answer to a retried claim can be a later record, whose job needs a claim of its own.
+        // mutant p9LaunchIsClaimedJob: true
+        guard record.holder?.generation == job.generation else { return nil }
         // The job's placement may have changed, or this host may have been drained, while the claim
         // was in flight.
         // mutant c6PlacementIsRechecked: true

@@ -237,7 +237,7 @@ extension RequestedJobChange {
         case .move(let host): .requestMove(to: host, request: nonce)
         case .decideMove(let move): .move(move, move.token)
         case .pauseQueue(let pause): .pauseQueue(pause, request: nonce)
-        case .schedule(.runNow): .schedule(.runNow(request: nonce, at: now))
+        case .schedule(.runNow(let time)): .schedule(.runNow(request: nonce, at: time ?? now))
         case .schedule(.pause(let duration, let note)):
             .schedule(
                 .pause(

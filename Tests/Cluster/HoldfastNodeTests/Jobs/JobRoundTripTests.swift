@@ -119,7 +119,7 @@ struct JobRoundTripTests {
             try self.change(key, .start, &cluster, at: host)
             if spec.queue == nil, spec.placement.isUnrestricted, spec.dependencies.isEmpty {
                 if spec.schedule != nil {
-                    try self.change(key, .schedule(.runNow), &cluster, at: host)
+                    try self.change(key, .schedule(.runNow(at: nil)), &cluster, at: host)
                 }
                 let runs = cluster.run(until: { !$0.runners(of: key).isEmpty }, within: .seconds(5))
                 try #require(runs)

@@ -435,7 +435,7 @@ struct TickTests {
         try self.declareJob(&cluster)
         self.run(&cluster, for: .seconds(11))
         let before = cluster.launches.count
-        _ = cluster.perform(.change(self.job, .schedule(.runNow)), at: self.b)
+        _ = cluster.perform(.change(self.job, .schedule(.runNow(at: nil))), at: self.b)
         self.run(&cluster, for: .seconds(1))
         #expect(cluster.launches.count == before + 1)
         self.run(&cluster, for: .seconds(10))

@@ -224,7 +224,7 @@ private struct NodeFuzzer {
         guard self.isOne(in: 8) else {
             let change: RequestedJobChange = self.random.choose([
                 .declare(EncodingSamples.plain), .declare(scheduled), .run(EncodingSamples.plain),
-                .remove, .start, .stop, .restart, .schedule(.runNow), .schedule(.resume),
+                .remove, .start, .stop, .restart, .schedule(.runNow(at: nil)), .schedule(.resume),
                 .schedule(.pause(for: .seconds(1), note: "")), .schedule(.acknowledge(again: true)),
             ])
             return self.random.choose([

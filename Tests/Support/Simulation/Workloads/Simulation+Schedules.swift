@@ -51,7 +51,7 @@ extension Simulation {
         switch self.random.below(6) {
         case 0: .pause(for: self.random.pick([nil, .seconds(5)]), note: "")
         case 1, 2: .resume
-        case 3: .runNow
+        case 3: .runNow(at: nil)
         default: .acknowledge(again: self.random.chance(0.5))
         }
     }
