@@ -63,8 +63,8 @@ func (d taskDocument) UnmarshalJSON(data []byte) error {
 // Enqueue adds a task, or returns the one that already has its key. It fails with ErrConflict if
 // that task has failed.
 //
-// It safely repeats a request whose outcome is unknown, for up to 15 seconds. Set the key to be
-// able to repeat it later.
+// ErrOutcomeUnknown names the key, which is random by default. Repeating the call with that key is
+// safe only within the queue's retention.
 func (c *Client) Enqueue(ctx context.Context, queue string, request TaskRequest) (task Task, err error) {
 	if request.Key == "" {
 		request.Key = randomID()
@@ -72,17 +72,11 @@ func (c *Client) Enqueue(ctx context.Context, queue string, request TaskRequest)
 	body := fields{
 		"arguments": append([]string{}, request.Arguments...), "key": request.Key, "delay": request.Delay.Seconds(),
 	}
-	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
-	defer cancel()
-	for mayExist := false; ; {
-		err = c.call(ctx, "POST", target(nil, "queues", queue, "tasks"), body, &taskDocument{&task})
-		if mayExist = mayExist || errors.Is(err, ErrOutcomeUnknown); err == nil || !mayExist {
-			return task, err
-		}
-		if !isTransient(err) || !pause(ctx) {
-			return task, fmt.Errorf("%w: the task '%s' may exist: %v", ErrOutcomeUnknown, request.Key, err)
-		}
+	err = c.call(ctx, "POST", target(nil, "queues", queue, "tasks"), body, &taskDocument{&task})
+	if errors.Is(err, ErrOutcomeUnknown) {
+		err = fmt.Errorf("the task '%s' may exist: %w", request.Key, err)
 	}
+	return task, err
 }
 
 // Wait returns a task when it is no longer pending or running. If ctx ends first, it returns the

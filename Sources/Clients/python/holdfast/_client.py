@@ -245,24 +245,17 @@ class Client:
         """Adds a task that runs the queue's `command` with `arguments`, after `delay`.
 
         If the queue already has a task with `key`, that task is returned. The default is a random
-        key, so the request is safely repeated until the client's timeout. Pass your own key to
-        repeat it later. Raises `Conflict` if an earlier task with the key has failed.
+        key, which `OutcomeUnknown` names. Repeating the call with that key is safe only within the
+        queue's `retention`. Raises `Conflict` if an earlier task with the key has failed.
         """
         if isinstance(arguments, str):
             raise TypeError("'arguments' must be a list of strings, not a string")
         task_key = os.urandom(12).hex() if key is None else key
         body = {"arguments": list(arguments), "key": task_key, "delay": delay}
-        deadline, may_exist = time.monotonic() + self.timeout, False
-        while True:
-            try:
-                return _task(self._call("POST", target("queues", queue, "tasks"), body))
-            except Error as error:
-                may_exist = may_exist or isinstance(error, OutcomeUnknown)
-                if not may_exist:
-                    raise
-                if not isinstance(error, TRANSIENT) or time.monotonic() >= deadline:
-                    raise OutcomeUnknown(f"the task '{task_key}' may exist: {error}") from error
-            time.sleep(RETRY_DELAY)
+        try:
+            return _task(self._call("POST", target("queues", queue, "tasks"), body))
+        except OutcomeUnknown as error:
+            raise OutcomeUnknown(f"the task '{task_key}' may exist: {error}") from error
 
     def wait(self, queue: str, task_id: str, timeout: float | None = None) -> Task:
         """Returns a task when it is no longer pending or running, or as it is after `timeout`.

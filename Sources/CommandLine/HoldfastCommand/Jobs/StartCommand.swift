@@ -39,18 +39,22 @@ struct StartCommand: ParsableCommand {
     func run() throws {
         let client = try self.connection.client()
         let jobs = try JobSelection(self.keys, to: "start", client) { $0.phase != .finished }
-        var statuses: [Key: KeyDocument] = [:]
-        // A job may depend on a later one. A failure is reported by the second request.
+        // A job may depend on a later one. Each start is sent once, because another could repeat the job.
+        var results: [Key: Result<KeyDocument, APIFailure>] = [:]
         for key in jobs.keys.dropFirst() where !self.waitOptions.noWait {
-            statuses[key] = try? client.send(EndpointRequest(.startJob, key.text))
+            results[key] = Result { () throws(APIFailure) in
+                try client.send(EndpointRequest(.startJob, key.text))
+            }
         }
         try jobs.forEach { key in
-            // A second request to start would repeat a job that has finished in the meantime.
-            let document =
-                statuses[key].map { $0.phase != .scheduled } == true
-                ? try client.waitUntilReady(key, above: 0, timeout: CommandDeadline.remaining)
-                : try client.start(
+            var document =
+                try results[key]?.get()
+                ?? client.start(
                     key, "start", self.waitOptions, with: EndpointRequest(.startJob, key.text))
+            if results[key] != nil, document.phase != .scheduled {
+                document = try client.waitUntilReady(
+                    key, above: 0, timeout: CommandDeadline.remaining)
+            }
             if self.waitOptions.json { try Output.json(document) }
             guard !self.waitOptions.noWait else { return }
             try RunLocationPrinter.showOutcome(
