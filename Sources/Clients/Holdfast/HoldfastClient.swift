@@ -77,9 +77,13 @@ public struct HoldfastClient: Sendable {
     ) async throws(HoldfastError) -> Value {
         var prepared = try self.prepare(request)
         prepared.timeout = timeout ?? prepared.timeout
-        let response = try await self.open(prepared)
-        let body = try await response.readToEnd()
-        return try response.decode(body, transform)
+        let response: HTTPResponseBodyReader
+        do { response = try await self.open(prepared) } catch {
+            if error.outcome == .unknown { Request.onChange?() }
+            throw error
+        }
+        if prepared.isMutating, response.status < 300 { Request.onChange?() }
+        return try response.decode(try await response.readToEnd(), transform)
     }
 
     /// Opens any endpoint that responds with a stream.

@@ -114,17 +114,20 @@ extension HoldfastError: CustomStringConvertible {
 extension HoldfastError {
     /// Creates an error from an error response, which answers `request` if one is given.
     init(_ failure: APIFailure, of request: Request? = nil) {
-        let (exit, isMutating) = (failure.exitStatus, request?.isMutating ?? false)
+        let isMutating = request?.isMutating ?? false
         let code: Code =
-            switch failure.status {
-            case 403: .notPermitted
-            case 404: exit == .inputOutput ? .lockLost : .notFound
-            case 409: exit == .temporary ? .busy : .conflict
-            case 424: exit == .notRunning ? .notReady : .commandFailed
-            case 503: exit == .inputOutput ? .lockLost : .unavailable
-            case 504: isMutating ? .outcomeUnknown : .timedOut
-            case 500...599: isMutating ? .outcomeUnknown : .unavailable
-            default: .invalidRequest
+            switch ErrorCode(status: failure.status, exit: failure.document.exit) {
+            case .permissionDenied: .notPermitted
+            case .notFound: .notFound
+            case .lockLost: .lockLost
+            case .busy: .busy
+            case .conflict: .conflict
+            case .notReady: .notReady
+            case .commandFailed: .commandFailed
+            case .unavailable, .noQuorum, .newerVersion: .unavailable
+            case .outcomeUnknown, .partlyDone: isMutating ? .outcomeUnknown : .timedOut
+            case .internal: isMutating ? .outcomeUnknown : .unavailable
+            case .invalidRequest: .invalidRequest
             }
         self.init(code, failure)
     }

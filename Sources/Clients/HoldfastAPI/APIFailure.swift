@@ -14,14 +14,18 @@ package struct APIFailure: UserFacingError, Hashable {
     package init(status: Int, document: ErrorDocument) {
         self.status = status
         self.document = document
+        self.document.code =
+            document.code ?? ErrorCode(status: status, exit: document.exit).rawValue
     }
 
     package init(
-        status: Int, summary: String, why: String, next: String, exit: ExitStatusCode
+        status: Int, code: ErrorCode? = nil, summary: String, why: String, next: String,
+        exit: ExitStatusCode
     ) {
         self.init(
             status: status,
-            document: ErrorDocument(message: summary, cause: why, hint: next, exit: exit.rawValue))
+            document: ErrorDocument(
+                code: code, message: summary, cause: why, hint: next, exit: exit.rawValue))
     }
 
     package var summary: String { self.document.message }
@@ -45,13 +49,30 @@ extension APIFailure {
     /// Returns the error for a request that needs a record which a later release has written.
     package static func unreadable(_ summary: String, record name: String) -> APIFailure {
         APIFailure(
-            status: 503, summary: summary,
+            status: 503, code: .newerVersion, summary: summary,
             why: "a newer version of Holdfast has written \(name), and this host cannot read it",
             next: Self.unreadableHint, exit: .unavailable)
     }
 
     /// Whether other requests would fail too, because the cluster or the agent is unavailable.
-    package var isOutage: Bool { self.status == 503 && self.next != Self.unreadableHint }
+    package var isOutage: Bool {
+        self.status == 503 && self.document.code != ErrorCode.newerVersion.rawValue
+    }
+
+    /// This error as the end of an operation that has already changed something.
+    ///
+    /// Status 503 and exit status 69 would promise that nothing was changed.
+    package var afterChange: APIFailure { self.afterChange(next: nil) }
+
+    /// Returns `afterChange` with advice that is specific to the operation.
+    package func afterChange(next: String?) -> APIFailure {
+        guard self.status != 504 else { return self }
+        return APIFailure(
+            status: 504, code: .partlyDone, summary: self.summary, why: self.why,
+            next: next
+                ?? "an earlier step has taken effect; check the state before you repeat anything",
+            exit: .temporary)
+    }
 
     package static func unknownKey(_ key: Key) -> APIFailure {
         APIFailure(
@@ -69,7 +90,7 @@ extension APIFailure {
     ) -> APIFailure {
         let hasQuorumNow = reachable > total / 2
         return APIFailure(
-            status: 503, summary: summary,
+            status: 503, code: .noQuorum, summary: summary,
             why: hasQuorumNow
                 ? "no quorum before the timeout; \(reachable) of \(total) voters reachable now"
                 : "no quorum: \(reachable) of \(total) voters reachable",
@@ -88,7 +109,8 @@ extension APIFailure {
     ) -> APIFailure {
         APIFailure(
             status: 504, summary: summary, why: why,
-            next: "check with '\(command)' before you retry; the request may have succeeded",
+            next: "check with '\(command)' before you retry; the request may have succeeded, or "
+                + "can until ten seconds after all voters are back",
             exit: .temporary)
     }
 

@@ -1,6 +1,12 @@
-/// The JSON body of an error response, with a message, a cause, a hint and an exit status for the
+internal import HoldfastCore
+
+/// The JSON body of an error response, with a code, a message, a cause, a hint and an exit status for the
 /// CLI.
 package struct ErrorDocument: Codable, Hashable, Sendable {
+    /// The kind of the error, for programs.
+    ///
+    /// `Sources/Documentation/reference/api.md` lists the codes. Hosts of 1.0.0-rc2 send none.
+    package var code: String?
     /// A description of what failed.
     package var message: String
     /// The reason for the failure.
@@ -10,7 +16,9 @@ package struct ErrorDocument: Codable, Hashable, Sendable {
     /// The exit status with which the CLI reports this error.
     package var exit: Int32
 
-    package init(message: String, cause: String, hint: String, exit: Int32) {
+    package init(code: ErrorCode? = nil, message: String, cause: String, hint: String, exit: Int32)
+    {
+        self.code = code?.rawValue
         self.message = message
         self.cause = cause
         self.hint = hint
@@ -19,8 +27,37 @@ package struct ErrorDocument: Codable, Hashable, Sendable {
 
     enum CodingKeys: String, CodingKey {
         case message = "error"
-        case cause = "cause"
-        case hint = "hint"
-        case exit
+        case code, cause, hint, exit
+    }
+}
+
+/// The stable kinds of errors.
+package enum ErrorCode: String, CaseIterable, Sendable {
+    case invalidRequest = "invalid_request"
+    case permissionDenied = "permission_denied"
+    case notFound = "not_found"
+    case conflict, busy, unavailable, `internal`
+    case notReady = "not_ready"
+    case commandFailed = "command_failed"
+    case lockLost = "lock_lost"
+    case noQuorum = "no_quorum"
+    case newerVersion = "newer_version"
+    case outcomeUnknown = "outcome_unknown"
+    case partlyDone = "partly_done"
+
+    /// Returns the code of an error that has no more specific one.
+    package init(status: Int, exit: Int32) {
+        let exit = ExitStatusCode(rawValue: exit)
+        self =
+            switch status {
+            case 403: .permissionDenied
+            case 404: exit == .inputOutput ? .lockLost : .notFound
+            case 409: exit == .temporary ? .busy : .conflict
+            case 424: exit == .notRunning ? .notReady : .commandFailed
+            case 503: exit == .inputOutput ? .lockLost : .unavailable
+            case 504: .outcomeUnknown
+            case 500...: .internal
+            default: .invalidRequest
+            }
     }
 }

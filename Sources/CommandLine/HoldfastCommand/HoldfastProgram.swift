@@ -1,11 +1,13 @@
 internal import ArgumentParser
 internal import CHoldfastLinux
 internal import Glibc
+internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastFastPath
 internal import HoldfastSpec
 internal import NIOCore
+internal import Synchronization
 
 /// The entry point of `holdfast-cli`, which `holdfast` executes unless its fast path succeeds.
 ///
@@ -48,6 +50,16 @@ package enum HoldfastProgram {
     /// written to standard output.
     private static func fail(with error: any Error, json: Bool) -> Never {
         switch error {
+        case let failure as any UserFacingError
+        where failure.exitStatus == .unavailable
+            && HoldfastClient.hasSentChange.load(ordering: .relaxed):
+            let outage = APIFailure(
+                status: 503, summary: failure.summary, why: failure.why, next: "",
+                exit: .unavailable)
+            // The advice of an agent is only about the last request.
+            let next =
+                failure is APIFailure ? nil : "an earlier step has taken effect; \(failure.next)"
+            Self.fail(with: outage.afterChange(next: next), json: json)
         case let failure as APIFailure:
             Self.report(failure, exit: failure.document.exit, json: json)
             exit(failure.document.exit)
@@ -71,8 +83,9 @@ package enum HoldfastProgram {
     ) {
         Output.report(failure)
         guard json, !Output.hasWritten else { return }
-        let document = ErrorDocument(
+        var document = ErrorDocument(
             message: failure.summary, cause: why ?? failure.why, hint: failure.next, exit: status)
+        document.code = (failure as? APIFailure)?.document.code
         // An encoding failure can be ignored, because the error is already on standard error.
         try? Output.json(document)
     }

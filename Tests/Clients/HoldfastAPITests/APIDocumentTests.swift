@@ -83,8 +83,8 @@ struct APIDocumentTests {
             "text":"it's up","token":18446744073709551615}
             """)
         try Self.expectEncoding(
-            ErrorDocument(message: "a", cause: "b", hint: "c", exit: 69),
-            #"{"cause":"b","error":"a","exit":69,"hint":"c"}"#)
+            ErrorDocument(code: .noQuorum, message: "a", cause: "b", hint: "c", exit: 69),
+            #"{"cause":"b","code":"no_quorum","error":"a","exit":69,"hint":"c"}"#)
     }
 
     @Test("A field from a later version is ignored")

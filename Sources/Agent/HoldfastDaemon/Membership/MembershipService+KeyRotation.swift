@@ -81,7 +81,7 @@ extension MembershipService {
             completion(
                 .failure(
                     APIFailure(
-                        status: 503,
+                        status: 504, code: .partlyDone,
                         summary:
                             "\(self.hostInfo.host) has a new key, but the old key may still work",
                         why: failure.why,

@@ -101,37 +101,6 @@ final class MembershipService {
         }
     }
 
-    /// Whether this host has a quorum and an open session.
-    ///
-    /// A host without a guard needs only the quorum.
-    var isServing: Bool {
-        let status = self.cache.health.status
-        guard status.configuration != nil, status.quorum.isAvailable else { return false }
-        switch status.session {
-        case .noGuard, .serving: return true
-        case .forming, .opening, .ending: return false
-        }
-    }
-
-    /// Returns whether the cluster has as many voters as its size allows, and the replaced host is
-    /// no longer one of them.
-    func isVoterChangeComplete(replacing replaced: HostName?) -> Bool {
-        guard let configuration = self.cache.configuration else { return false }
-        // This host may not have learned yet that the replaced host was removed.
-        let isStillVoter = configuration.voters.contains {
-            $0.host == replaced && $0.acceptor != self.hostInfo.acceptor
-        }
-        guard !isStillVoter else { return false }
-        let count = min(configuration.desiredVoterCount, self.cache.hosts.count)
-        // A host that was replaced under the same name votes once its new data directory is in the
-        // configuration.
-        let isPresent = configuration.voters.allSatisfy { voter in
-            self.cache.members.contains { $0.host == voter.host && $0.acceptor == voter.acceptor }
-        }
-        return isPresent && self.cache.health.isMajorityActive
-            && configuration.voters.count >= (count % 2 == 1 ? count : count - 1)
-    }
-
     // MARK: Membership changes
 
     func remove(_ host: HostName, _ completion: @escaping ReplyHandler<MembershipDocument>) {
@@ -181,7 +150,11 @@ final class MembershipService {
                 self.invitations.revokeAll(summary) { done(self.cache.health.isRemoved ? nil : $0) }
             } then: { failure in
                 if let failure { return completion(failure) }
-                self.retryDuringTakeover(until: deadline, remove, then: completion)
+                self.retryDuringTakeover(until: deadline, remove) {
+                    let next =
+                        "the invitations were revoked; run the command again once there is a quorum"
+                    completion($0?.status == 503 ? $0?.afterChange(next: next) : $0)
+                }
             }
         }
         remove { failure in
@@ -189,7 +162,7 @@ final class MembershipService {
             self.retryDuringTakeover(until: deadline) {
                 self.invitations.revokeAll("removed \(host), but cannot revoke the invitations", $0)
             } then: {
-                var failure = $0
+                var failure = $0?.afterChange
                 failure?.document.hint = "once there is a quorum, run 'holdfast invite --revoke'"
                 completion(failure)
             }
@@ -477,7 +450,8 @@ final class MembershipService {
         let (host, summary) = (self.hostInfo.host, "cannot leave")
         func undo(_ failure: APIFailure) {
             var failure = failure
-            if failure.status == 503 {
+            if failure.status == 503 || failure.document.code == ErrorCode.partlyDone.rawValue {
+                failure = failure.afterChange
                 failure.document.hint =
                     "the jobs on \(host) were stopped. Once there is a quorum, run "
                     + "'holdfast leave' again, or 'holdfast undrain \(shell: host)' to stay"
@@ -521,7 +495,11 @@ final class MembershipService {
         _ cluster: String, isCurrent: Bool, _ completion: @escaping ReplyHandler<MembershipDocument>
     ) {
         self.waitUntil({ self.hasHandedOver }) {
-            guard self.hasHandedOver else { return completion(.failure(self.stillNeededError)) }
+            guard self.hasHandedOver else {
+                let failure = self.stillNeededError
+                return completion(
+                    .failure(isCurrent ? failure.afterChange(next: failure.next) : failure))
+            }
             let warning = isCurrent ? self.node.faultToleranceWarning(isLeaving: true) : nil
             self.discardState(cluster, keepsFiles: !isCurrent, warning: warning, completion)
         }

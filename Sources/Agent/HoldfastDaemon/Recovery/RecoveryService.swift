@@ -353,8 +353,9 @@ final class RecoveryService {
                     let problem = EngineAdvice(status)?.unavailableStore
                 {
                     let failure = APIFailure(
-                        status: 503, summary: "\(name) was created, but does not run yet",
-                        why: problem.text, next: "run 'holdfast status'", exit: .unavailable)
+                        status: 504, code: .partlyDone,
+                        summary: "\(name) was created, but does not run yet",
+                        why: problem.text, next: "run 'holdfast status'", exit: .temporary)
                     return completion(.failure(failure))
                 }
                 let engine = EngineAdvice(status)?.document.name

@@ -165,7 +165,15 @@ final class ScheduleService {
         self.node.request(.change(key, .schedule(change))) { response in
             switch response {
             case .chosen(let record):
-                self.respond(key, record, completion)
+                self.respond(key, record) { result in
+                    var result = result.mapError(\.afterChange)
+                    if case .runNow(let time?) = change, case .success(var timer) = result {
+                        // The run can have ended before the record was chosen, and another begun.
+                        timer.manualTick = Timestamp.format(time)
+                        result = .success(timer)
+                    }
+                    completion(result)
+                }
             case .refused(.already, let record) where change == .resume:
                 self.respond(key, record, completion)
             case .refused(.conflict, _) where change == .resume:

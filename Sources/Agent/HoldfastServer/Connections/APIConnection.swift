@@ -19,6 +19,9 @@ internal import NIOCore
 /// that are late or duplicated, or that arrive after the client has disconnected. ``RequestPipeliningGate``
 /// withholds the next request until the connection is idle again.
 final class APIConnection {
+    /// The ID of the latest request that has audited a change.
+    var lastChangingRequest: UInt64?
+
     private enum Phase {
         case idle
         case receiving(RoutedRequest)

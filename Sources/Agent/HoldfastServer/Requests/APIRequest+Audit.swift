@@ -8,7 +8,8 @@ extension APIRequest {
     /// It stays valid after the connection closes.
     package var auditor: Auditor {
         let (server, peer) = (self.server, self.peer)
-        return Auditor { record in
+        return Auditor { [connection = self.connection, id = self.id] record in
+            if record.outcome != .failed { connection.lastChangingRequest = id }
             guard record.category != .value || server.auditsValues else { return }
             if let remote = peer.remote {
                 return server.onAudit("\(remote.name) from \(remote.address)", record)

@@ -52,6 +52,8 @@ package struct APIRequest<Body, Response> {
 
     /// Sends an error response.
     package func fail(_ failure: APIFailure) {
+        let isPartial = failure.status == 503 && self.connection.lastChangingRequest == self.id
+        let failure = isPartial ? failure.afterChange : failure
         // An error document contains only strings and integers, so encoding it cannot fail.
         let restricted = self.access.mayRead(self.peer) ? nil : failure.restrictedDocument
         let bytes = (try? JSON.encode(restricted ?? failure.document)) ?? []

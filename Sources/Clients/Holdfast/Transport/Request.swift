@@ -4,6 +4,8 @@ internal import HoldfastAPI
 package struct Request: Sendable {
     /// The deadline of all requests that the current task creates.
     @TaskLocal package static var sharedDeadline: ContinuousClock.Instant?
+    /// Is called when a request for a document has changed something, or may have.
+    @TaskLocal package static var onChange: (@Sendable () -> Void)?
 
     var method: String
     /// The percent-encoded path and query, as they appear in the HTTP request line.

@@ -1,11 +1,15 @@
 package import Holdfast
 package import HoldfastAPI
+internal import Synchronization
 
 /// Blocking calls for the commands, which are synchronous.
 ///
 /// They throw `APIFailure`, which has the command line's message and exit status. They all end
 /// by the `CommandDeadline`.
 extension HoldfastClient {
+    /// Whether this command has sent a request that has changed something, or may have.
+    static let hasSentChange = Atomic(false)
+
     /// The path of the agent's socket, or the address of an agent that is reached over TCP.
     package var address: String { self.socket ?? "" }
 
@@ -63,8 +67,14 @@ extension HoldfastClient {
         let cutoff = CommandDeadline.cutoff
         let result: Result<Value, APIFailure> = BlockingExecutor.wait(onDelay: onDelay) {
             do {
-                return .success(
-                    try await Request.$sharedDeadline.withValue(cutoff) { try await call(self) })
+                let onChange: @Sendable () -> Void = {
+                    Self.hasSentChange.store(true, ordering: .relaxed)
+                }
+                return try await Request.$onChange.withValue(onChange) {
+                    .success(
+                        try await Request.$sharedDeadline.withValue(cutoff) { try await call(self) }
+                    )
+                }
             } catch {
                 return .failure(self.failure(for: error, checkWith: command))
             }

@@ -4,6 +4,7 @@ internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastProcesses
+internal import Synchronization
 
 /// `holdfast seq watch`: prints each renumbering or runs a command for it, and then acknowledges
 /// it.
@@ -100,6 +101,8 @@ struct SeqWatchCommand: ParsableCommand {
                 Output.report(error)
             }
         }
+        // The acknowledgments are no part of a larger change, so another watch is safe.
+        HoldfastClient.hasSentChange.store(false, ordering: .relaxed)
         throw CommandFailure(
             summary: "the watch was interrupted", why: "the agent exited",
             next: "start the watch again; unacknowledged renumberings are delivered again",

@@ -34,8 +34,8 @@ struct UnreadableRecordTests {
             }
             try expect(
                 69, "the record of 'later'", "ps", "whereis later", "whereis later --stale", "get",
-                "timers", "stop later", "stop lat*", "logs later", "delete later spare --yes",
-                "apply \(file) --prune --yes")
+                "timers", "stop later", "stop lat*", "logs later", "apply \(file) --prune --yes")
+            try expect(75, "the record of 'later'", "delete later spare --yes")
             try expect(
                 69, "the value 'default/later'", "kv get later", "kv get later --stale",
                 "kv put later 2 --replace", "kv list")
