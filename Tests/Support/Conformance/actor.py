@@ -155,6 +155,18 @@ def tally(template: str, trace: str, stop_file: str) -> None:
         time.sleep(random.uniform(0, 0.4))
 
 
+def effects(name: str, trace: str, stop_file: str) -> None:
+    file = os.open(trace, os.O_WRONLY | os.O_APPEND)
+    while not os.path.exists(stop_file):
+        effect, outcome = f"{name}-{time.monotonic_ns()}", "ok"
+        try:
+            client.enqueue("effects", [effect])
+        except holdfast.Error as error:
+            outcome = "unknown" if isinstance(error, holdfast.OutcomeUnknown) else "refused"
+        os.write(file, f"{effect} {outcome}\n".encode())
+        time.sleep(0.2)
+
+
 def remove(key: str) -> None:
     assert client.stop(key) and client.delete_job(key)
     say("removed")

@@ -106,13 +106,21 @@ extension EndToEndTests {
         func go() throws {
             let scratch = try ScratchDirectory()
             defer { scratch.remove() }
-            let (program, log) = (scratch.path + "/actor", scratch.path + "/build.log")
-            let source = TestPrograms.repository + "/Tests/Support/Conformance/go"
-            let build = try ChildProcess(
-                ["/bin/sh", "-c", "cd \(source) && go build -buildvcs=false -race -o \(program)"],
-                output: log, environment: ["GOCACHE=\(TestPrograms.repository)/.build/go"])
-            try #require(build.waitForExit(400) == .exited(0), "\(TestFile.read(log))")
+            let program = try TestPrograms.buildGoActor(in: scratch.path)
             try ClientConformance.run(["/usr/bin/env", "GORACE=halt_on_error=1", program])
         }
+    }
+}
+
+extension TestPrograms {
+    /// Builds the Go actor with the race detector, and returns its path.
+    static func buildGoActor(in directory: String) throws -> String {
+        let (program, log) = (directory + "/actor", directory + "/build.log")
+        let source = TestPrograms.repository + "/Tests/Support/Conformance/go"
+        let build = try ChildProcess(
+            ["/bin/sh", "-c", "cd \(source) && go build -buildvcs=false -race -o \(program)"],
+            output: log, environment: ["GOCACHE=\(TestPrograms.repository)/.build/go"])
+        try #require(build.waitForExit(400) == .exited(0), "\(TestFile.read(log))")
+        return program
     }
 }

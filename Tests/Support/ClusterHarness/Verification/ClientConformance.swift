@@ -17,6 +17,7 @@ import Testing
 ///   `process HOST PID TOKEN`. `remove KEY` stops and deletes it.
 /// - `connect KEY` prints `answer TEXT`. `tally TEMPLATE TRACE FILE` connects to four keys of the template
 ///   until the file exists, and logs each answer.
+/// - `effects NAME TRACE FILE` adds tasks until the file exists, and logs the argument and the outcome of each.
 /// - `states` prints the values under `s/`, and the states of their watch.
 /// - `values`, `basics`, `watch`, `lead VALUE FILE`, `observe`, `task ARGUMENT` and `job` use the other
 ///   functions of a client.

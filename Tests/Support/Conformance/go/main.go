@@ -207,6 +207,21 @@ func tally(template, trace, stopFile string) {
 	}
 }
 
+func effects(name, trace, stopFile string) {
+	file := must(os.OpenFile(trace, os.O_WRONLY|os.O_APPEND, 0))
+	for _, err := os.Stat(stopFile); err != nil; _, err = os.Stat(stopFile) {
+		effect, outcome := fmt.Sprint(name, "-", monotonicTime()), "ok"
+		_, err := client.Enqueue(ctx, "effects", holdfast.TaskRequest{Arguments: []string{effect}})
+		if errors.Is(err, holdfast.ErrOutcomeUnknown) {
+			outcome = "unknown"
+		} else if err != nil {
+			outcome = "refused"
+		}
+		fmt.Fprintln(file, effect, outcome)
+		time.Sleep(200 * time.Millisecond)
+	}
+}
+
 func job() {
 	run, _ := holdfast.CurrentJob()
 	check(run.NotifyReady())
@@ -253,6 +268,8 @@ func main() {
 		fmt.Println("answer", must(ask(words[0])))
 	case "tally":
 		tally(words[0], words[1], words[2])
+	case "effects":
+		effects(words[0], words[1], words[2])
 	case "remove":
 		if must(client.Stop(ctx, words[0])) && must(client.DeleteJob(ctx, words[0])) {
 			fmt.Println("removed")

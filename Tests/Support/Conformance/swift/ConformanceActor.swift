@@ -17,6 +17,7 @@ enum ConformanceActor {
                     wait: .seconds(Double(words[3]) ?? 0))
             case "connect": Self.say("answer \(try await Self.ask(words[0]))")
             case "tally": try await Self.tally(words[0], trace: words[1], stopFile: words[2])
+            case "effects": try await Self.effects(words[0], trace: words[1], stopFile: words[2])
             case "remove":
                 guard try await Self.client.stop(words[0]).host == nil else { break }
                 try await Self.client.deleteJob(words[0])
@@ -83,6 +84,21 @@ enum ConformanceActor {
                 Self.say("\(key) \(floor) \(Self.monotonicTime) \(answer)", to: file)
             }
             try await Task.sleep(for: .milliseconds(.random(in: 0...400)))
+        }
+    }
+
+    private static func effects(_ name: String, trace: String, stopFile: String) async throws {
+        let file = open(trace, O_WRONLY | O_APPEND)
+        while access(stopFile, F_OK) != 0 {
+            let effect = "\(name)-\(Self.monotonicTime)"
+            var outcome = "ok"
+            do {
+                try await Self.client.addTask(TaskRequest(arguments: [effect]), to: "effects")
+            } catch {
+                outcome = error.outcome == .unknown ? "unknown" : "refused"
+            }
+            Self.say("\(effect) \(outcome)", to: file)
+            try await Task.sleep(for: .milliseconds(200))
         }
     }
 
