@@ -607,6 +607,10 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
 
     /// All hosts claim a free key at the same time, regardless of their rank.
     case c6RankDelay
+    /// A host launches a later definition under an earlier claim.
+    case p9LaunchIsClaimedJob
+    /// A voter keeps a proposal that no majority has accepted.
+    case p21ProposalIsSettled
     /// A host launches a claimed job even if the job's placement now excludes that host.
     case c6PlacementIsRechecked
 

@@ -112,6 +112,8 @@ extension MutationTest {
             .partitions, .c1HolderIsClosed, violates: [.mutualExclusion, .noExecutionAfterClose]),
         Self.randomized(.partitions, .c2UnknownHoldingIsFreed, violates: [.liveness]),
         Self.randomized(.partitions, .c2RecordsAreScanned, violates: [.liveness]),
+        Self.randomized(.entries, .p21ProposalIsSettled, violates: [.unknownOutcomeEnds]),
+        Self.randomized(.partitions, .p9LaunchIsClaimedJob, violates: [.launchIsClaimedJob]),
     ]
 
     private static let guardProfileTests: [MutationTest] = [

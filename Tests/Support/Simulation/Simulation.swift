@@ -193,6 +193,7 @@ package struct Simulation: Sendable {
             self.requireFinishedTasks()
             self.requireReconciled()
             self.requireForgottenKeys()
+            self.requireSettledProposals()
         }
         self.logFinalState()
         if self.violation == nil {

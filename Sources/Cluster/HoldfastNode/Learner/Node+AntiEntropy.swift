@@ -130,7 +130,23 @@ extension Node {
         self.scheduleRead(register)
     }
 
-    // MARK: Repair (P11)
+    // MARK: Repair (P11, P21)
+
+    /// Completes or overwrites a proposal that this voter has accepted, and that a majority lacks (P21).
+    mutating func settleProposal(of register: RegisterID, above agreed: Accepted?) {
+        // mutant p21ProposalIsSettled: return
+        guard self.mayVote, register.isKeyOrEntry || register.bucket == RegisterID.hostBucket,
+            let local = self.acceptor.acceptedBallot(of: register),
+            [agreed?.ballot, self.learner.ballot(of: register)].allSatisfy({
+                $0.map { $0 < local } ?? true
+            })
+        else { return }
+        // The next read repeats a write that fails.
+        self.scheduleRead(register, after: Self.rereadDelay)
+        guard !self.proposals.isQueued(.background, at: register) else { return }
+        self.proposals.raiseCounter(to: self.acceptor.promisedCounter(of: register), at: register)
+        self.submit(.rewrite, to: register, for: .background, within: .seconds(2))
+    }
 
     /// Schedules a repair because the local disk lacks the chosen record of a register.
     mutating func scheduleRepair(_ register: RegisterID) {

@@ -14,7 +14,7 @@ extension Node {
     /// from a quorum.
     static let announcementTimeout = Duration.milliseconds(300)
     /// The delay before a register is read again if its last read found no chosen record.
-    private static let rereadDelay = Duration.seconds(3)
+    static let rereadDelay = Duration.seconds(3)
     /// The maximum number of buckets whose inventories one anti-entropy exchange compares.
     private static let bucketsPerExchange = 8
     /// The maximum number of records that one anti-entropy exchange sends.
@@ -305,9 +305,9 @@ extension Node {
     }
 
     /// Queues a quorum read of a register to learn its chosen record.
-    mutating func scheduleRead(_ register: RegisterID) {
+    mutating func scheduleRead(_ register: RegisterID, after delay: Duration = .zero) {
         self.antiEntropy.scheduleRead(
-            of: register, dueNanoseconds: self.now.clocks.monotonicNanoseconds)
+            of: register, dueNanoseconds: self.outbox.deadline(after: delay))
         if self.antiEntropy.resumePolling() || self.outbox.timers.isSet(.readUnlearned) {
             self.outbox.setTimer(.readUnlearned, after: .zero)
         }

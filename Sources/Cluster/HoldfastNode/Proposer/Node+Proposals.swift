@@ -158,6 +158,9 @@ extension Node {
         case nil: break
         case .agreed(let read, let accepted):
             self.didRead(read.register, accepted, cached: read.cached)
+            if read.origin == .background {
+                self.settleProposal(of: read.register, above: accepted)
+            }
             self.deliverOutcome(
                 read.origin, accepted.map { .chosen($0) } ?? .refused(.identity, nil))
         case .disagreed(let read): self.readByWriteBack(read)

@@ -15,7 +15,7 @@ package indirect enum RegisterChange: Equatable, Sendable {
     ///
     /// The record is written back unless the promises already agree on it (P8).
     case identity
-    /// Writes the record back unconditionally, for a minority that lacks it (S2 °, P11).
+    /// Writes the record back unconditionally, for a minority that lacks it or has a later proposal (S2 °, P11, P21).
     case rewrite
 
     /// The size of the value that the change writes to an entry in bytes, or 0 if it writes none.

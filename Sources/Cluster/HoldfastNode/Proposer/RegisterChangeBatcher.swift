@@ -178,7 +178,7 @@ package struct RegisterChangeBatcher {
         switch (pending.change, self.content) {
         case (.identity, _): return .alreadyApplied
         case (.rewrite, _):
-            self.mustWrite = self.mustWrite || self.found != nil
+            self.mustWrite = self.mustWrite || self.canBeWritten
             return .alreadyApplied
         case (_, .unreadable):
             // P20: the record may include an earlier proposal of this change.

@@ -187,7 +187,9 @@ extension Simulation {
         case .callStore(let request): self.callStore(request, from: host)
         case .sendToGuard(let request): self.sendToGuard(host, request, after: .zero)
         case .lookUpAccount: break
-        case .launch(let name, let epoch, let spec): self.launch(host, name, epoch, spec)
+        case .launch(let name, let epoch, let spec):
+            self.checkLaunchedJob(name, spec)
+            self.launch(host, name, epoch, spec)
         case .respond(let id, _) where id >= ControllerWorkload.firstRequest: break
         case .respond(let id, let response) where id >= QueueWorkload.firstRequest:
             self.handleQueueResponse(id, response, host)

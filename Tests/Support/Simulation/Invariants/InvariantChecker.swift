@@ -66,6 +66,8 @@ struct InvariantChecker: Sendable {
     /// For each key, the highest token of a holding whose end is chosen.
     private var highestEndedToken: [String: Token] = [:]
     private var claims: [RunID: SessionID] = [:]
+    /// The command of the job for which each run was claimed.
+    private(set) var claimedCommands: [RunID: [String]] = [:]
     /// The lock holdings whose end is chosen.
     private var endedLockHoldings: Set<RunID> = []
     private var appliedRequests: [RegisterID: Set<Nonce>] = [:]
@@ -254,6 +256,8 @@ struct InvariantChecker: Sendable {
                     .tokensIncrease, "\(key) changed its holder under token \(record.token) again")
             }
             self.claims[RunID(key: key, token: record.token)] = holder.session
+            self.claimedCommands[RunID(key: key, token: record.token)] =
+                (holder.generation == record.job?.generation ? record : before).job?.spec.command
         }
         if before.holder != nil, before.holder?.nonce != record.holder?.nonce {
             self.highestEndedToken[key] = max(self.highestEndedToken[key] ?? 0, before.token)

@@ -136,6 +136,10 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         case stopCanBeFollowed = "I74"
         /// A revert leaves alone what its deployment was not asked to change.
         case revertKeepsScope = "I75"
+        /// Once all voters are back, none keeps a proposal above the chosen record.
+        case unknownOutcomeEnds = "I76"
+        /// A host launches the job that it has claimed, and no later one.
+        case launchIsClaimedJob = "I77"
         /// A view allocates each sequence number once, and none that a member knows to be in use.
         case allocatedOnce = "N3"
         /// A returned sequence number is durable on all members of the view.
