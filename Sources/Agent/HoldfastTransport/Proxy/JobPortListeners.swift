@@ -219,9 +219,14 @@ package final class JobPortListeners {
             // One user gets half of the clients' descriptors, and so cannot shut the others out.
             let limit = self.proxy.budget.descriptorQuarter
             guard self.sharedCounts[user, default: 0] < limit else {
-                return channel.eventLoop.execute {
-                    Self.refuse(channel, policy.reply(for: .tooManyConnections(limit)))
+                // The channel is not active yet, so it would drop the reply.
+                let reply = policy.reply(for: .tooManyConnections(limit))
+                _ = try channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(
+                    of: CInt.self
+                ) {
+                    send($0, reply, reply.count, CInt(MSG_NOSIGNAL | MSG_DONTWAIT))
                 }
+                throw ChannelError.ioOnClosedChannel
             }
             self.sharedCounts[user, default: 0] += 1
             channel.closeFuture.assumeIsolated().whenComplete { _ in
