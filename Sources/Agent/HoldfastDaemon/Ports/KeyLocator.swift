@@ -10,7 +10,9 @@ import HoldfastRecords
 /// Confined to the API loop.
 final class KeyLocator {
     struct Question: Equatable {
-        /// Whether a caller waits for the run. Otherwise the answer comes at once, and starts nothing.
+        /// Whether a caller waits for the run.
+        ///
+        /// Otherwise the answer comes at once, and starts nothing.
         var mayStart: Bool
         /// The token of the caller's last pending answer.
         var after: Token?

@@ -5,7 +5,7 @@ package struct RunAdmission: Hashable, Sendable {
     private var token: Token?
     private var streamCount = 0
     private var lastUseNanoseconds: Int64 = 0
-    /// Whether the run was found idle. It then never gets another stream.
+    /// Whether the run was found idle, after which it never gets another stream.
     package private(set) var isClosed = false
 
     package init() {}
