@@ -57,7 +57,7 @@ package struct RollbackGroup {
         let deletions = self.members.compactMap { isSound ? $0.revisions.first?.deletion : nil }
         let points =
             self.members.compactMap(\.record.rollbackPoint) + deletions.filter { $0.base > 0 }
-        // What a rollback has deleted was part of a failed release.
+        // A job that a rollback has deleted was part of a failed release.
         let lastDeletion = self.members.flatMap(\.revisions).compactMap { revision in
             revision.deletion.flatMap {
                 revision.position < $0.base || $0.chosenAt % 2 == 1 ? $0.chosenAt : nil

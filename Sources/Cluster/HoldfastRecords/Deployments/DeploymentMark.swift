@@ -141,7 +141,7 @@ extension KeyRecord {
         if !isCommitted, phase == .staged, !mark.isRevert {
             (mark.point, mark.attempt.change) = (nil, .keep)
         } else if change.isRelease, !phase.isApplied {
-            // An instance that is still needed can stay for good, and must not hold the point back.
+            // An instance that is still needed can stay permanently, and must not hold the point back.
             if change != .delete || phase != .blocked { mark.isBehind = true }
         } else if change.isRelease, phase != .succeeded {
             self.totals = self.totals ?? RunTotals()

@@ -2,7 +2,7 @@ import HoldfastControllers
 import HoldfastCore
 import HoldfastRecords
 
-/// What the users of a cluster remember about their releases, without any knowledge of rollback points.
+/// The users' memory of their releases, without any knowledge of rollback points.
 ///
 /// A *group* is the pool or one other job, and a *version* is a command.
 struct RollbackCheckerState: Sendable {
@@ -10,7 +10,7 @@ struct RollbackCheckerState: Sendable {
 
     /// The versions of each group that had not failed when a change arrived, or that a user has chosen.
     var acceptable: [Key: Set<[String]>] = [:]
-    /// What each group had when the latest deployment changed it, if that had worked.
+    /// The versions that each group had when the latest deployment changed it, if they had worked.
     var worked: [Key: (deployment: UInt64, versions: Versions)] = [:]
     /// The targets of each group's last `undo`, until its next change.
     var undone: [Key: Versions] = [:]

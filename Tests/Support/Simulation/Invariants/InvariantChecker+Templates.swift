@@ -2,7 +2,7 @@ import HoldfastCore
 import HoldfastGuardCore
 import HoldfastRecords
 
-/// What the checker remembers about a stored template and its keys.
+/// The checker's state for a stored template and its keys.
 struct TemplateCheckerState: Sendable {
     static let name = "tenant@"
 
