@@ -74,12 +74,13 @@ package enum NodeEffect: Equatable, Sendable {
 
 /// The node's response to a `NodeRequest`.
 package enum NodeResponse: Equatable, Sendable {
-    /// The chosen record of a key that a read has found, or that includes a change.
-    ///
-    /// After a retry or in a batch, later changes can have followed (P9). What a change itself did must
-    /// therefore come from its request, or from a field that names that request or its run.
+    /// The chosen record of a key, which a read has found.
     indirect case chosen(KeyRecord?)
-    /// The change was rejected because of the given chosen record.
+    /// The change of a key has taken effect.
+    indirect case changed(LaterRecord)
+    /// The change was rejected, and the key then had the given chosen record.
+    ///
+    /// Only with `already` can an earlier attempt of the change have taken effect (P9 °).
     indirect case refused(KeyRecordChange.Refusal, KeyRecord?)
     /// The chosen record of an entry, and the reason if the change was rejected.
     case entry(EntryRecord?, EntryRecordChange.Refusal?)
@@ -104,6 +105,17 @@ package enum NodeResponse: Equatable, Sendable {
     case noQuorum
     /// The request had no effect, because this release cannot decode the record (P20).
     indirect case unreadable(RegisterID)
+}
+
+/// A chosen record of a key that includes a change, and any changes that have followed it in a batch or
+/// before a retry (P9).
+///
+/// It tells the state of the key. The result of the change itself must come from its request, or from a
+/// field that names that request or its run.
+package struct LaterRecord: Equatable, Sendable {
+    package let current: KeyRecord?
+
+    package init(_ current: KeyRecord?) { self.current = current }
 }
 
 /// An entry in the log of `holdfast events`.

@@ -191,7 +191,8 @@ struct AlertControllerTests {
                 case .runAlertHook(let id, let key, let message):
                     self.messages.append(message)
                     self.declare(key) { $0.alertHooks = AlertHooks() }
-                    self.agents[host].manager.receive(.chosen(self.keys[key]), for: id, at: now)
+                    self.agents[host].manager.receive(
+                        .changed(.init(self.keys[key])), for: id, at: now)
                 default: break
                 }
             }

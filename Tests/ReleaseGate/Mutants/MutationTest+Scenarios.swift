@@ -268,7 +268,7 @@ extension MutationTest {
         scenario.simulation.intercept = nil
         scenario.simulation.run(for: .seconds(4))
         scenario.require("the client receives a success response") { simulation in
-            guard let request, case .chosen = simulation.responses[request] else { return false }
+            guard let request, case .changed = simulation.responses[request] else { return false }
             return true
         }
     }

@@ -58,8 +58,6 @@ package struct Simulation: Sendable {
     package internal(set) var jobHistory = JobRequestHistory()
     package internal(set) var entryHistory = EntryHistory()
     package internal(set) var lockHistory = LockHistory()
-    /// The values of the puts that have no response yet.
-    var pendingPuts: [RequestID: [UInt8]] = [:]
     /// For each directed link, the time at which its cut ends.
     var cutUntil: [VirtualTime]
     /// For each directed link, whether a cut buffers messages instead of dropping them.

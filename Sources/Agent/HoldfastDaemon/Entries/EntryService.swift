@@ -64,7 +64,8 @@ final class EntryService {
             switch response {
             case .entry(let record, _):
                 completion(self.readResult(entry, record, basis: .consistent))
-            case .chosen, .refused, .keys, .synced, .membership, .backup, .unreadable, .unknown,
+            case .chosen, .changed, .refused, .keys, .synced, .membership, .backup, .unreadable,
+                .unknown,
                 .noQuorum:
                 completion(
                     .failure(
@@ -233,7 +234,8 @@ final class EntryService {
             }
             return .success(
                 EntryWriteOutcome(refusal: refusal.flatMap(Self.refusal), entry: document))
-        case .entry, .chosen, .refused, .keys, .synced, .membership, .backup, .unreadable, .unknown,
+        case .entry, .chosen, .changed, .refused, .keys, .synced, .membership, .backup, .unreadable,
+            .unknown,
             .noQuorum:
             return .failure(
                 self.context.failure(

@@ -58,11 +58,12 @@ extension Auditor {
         category: AuditRecord.Category = .change
     ) {
         switch response {
-        case .chosen, .entry(_, nil):
+        case .changed, .entry(_, nil):
             self.record(AuditRecord(action, key: key, .done, category: category))
         case .unknown:
             self.record(AuditRecord(action, key: key, .unknown, category: category))
-        case .refused, .entry, .noQuorum, .keys, .synced, .membership, .backup, .unreadable:
+        case .chosen, .refused, .entry, .noQuorum, .keys, .synced, .membership, .backup,
+            .unreadable:
             break
         }
     }

@@ -41,7 +41,8 @@ extension JobService {
             auditor.record("move to \(host)", of: key, response)
             var token = Token.max
             switch response {
-            case .chosen(let record?): token = record.move?.token ?? record.token
+            case .changed(let later):
+                token = later.current.map { $0.move?.token ?? $0.token } ?? .max
             case .refused(.already, let record?): token = record.token
             case .refused(.notWanted, let record?):
                 let failure = Self.immovableError(key, record)

@@ -47,7 +47,7 @@ extension JobService {
             self.declare(key, job, onFailure: { reply(.failure($0)) }, if: { !reply.isCancelled }) {
                 auditor.record("run", of: key, $0)
                 switch $0 {
-                case .chosen(let record): watch(record, isOwn: true)
+                case .changed(let later): watch(later.current, isOwn: true)
                 case .refused(.running, let record): watch(record, isOwn: false)
                 case .refused(.already, let record): watch(record, isOwn: record?.shouldRun != true)
                 case .refused(.notWanted, let record?):
@@ -227,15 +227,5 @@ extension JobService {
             }
         }
         poll(isConfirmed: false)
-    }
-}
-
-extension NodeResponse {
-    /// The record of a key that has the requested state, whether or not the request has changed it.
-    var currentRecord: KeyRecord? {
-        switch self {
-        case .chosen(let record), .refused(.already, let record): record
-        default: nil
-        }
     }
 }

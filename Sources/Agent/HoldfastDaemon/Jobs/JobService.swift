@@ -332,7 +332,7 @@ final class JobService {
         let completion = CancellableReply(completion)
         func finish(_ response: NodeResponse) {
             auditor.record("stop", of: key, response)
-            guard response.currentRecord?.isTemplate != true else {
+            guard !response.isSatisfied || response.currentRecord?.isTemplate != true else {
                 return self.describeTemplate(key, wait: wait, completion)
             }
             self.awaitExit(key, response, "stop", wait: wait, completion)
@@ -399,11 +399,7 @@ final class JobService {
         _ completion: CancellableReply<KeyDocument>
     ) {
         guard !completion.isCancelled else { return }
-        let token: Token =
-            switch response {
-            case .chosen(let record?), .refused(_, let record?): record.token
-            default: .max
-            }
+        let token = response.currentRecord?.token ?? .max
         let reply = CancellableReply<KeyDocument> { result in
             guard case .success(let document) = result, document.token ?? 0 > token,
                 var record = self.node.cache.keys[key]?.record
@@ -457,7 +453,7 @@ final class JobService {
         let completion = CancellableReply(completion)
         self.node.request(.change(key, change)) { response in
             auditor.record(verb, of: key, response)
-            let record = response.currentRecord
+            let record = response.isSatisfied ? response.currentRecord : nil
             func finish() {
                 self.completeChange(
                     key, response, verb, wait: wait, until: Self.hasStarted(response), completion)
@@ -490,7 +486,7 @@ final class JobService {
     ///
     /// An idle scheduled job meets it immediately, although no run has begun.
     private static func hasStarted(_ response: NodeResponse) -> (KeyDocument) -> Bool {
-        guard case .chosen(let record) = response, let record, record.isScheduled,
+        guard case .changed(let later) = response, let record = later.current, record.isScheduled,
             record.holder == nil, record.schedule?.isBusy == false
         else {
             if case .refused(.already, let record) = response, record?.isScheduled == true {
@@ -507,9 +503,9 @@ final class JobService {
         until isDone: @escaping (KeyDocument) -> Bool, _ completion: CancellableReply<KeyDocument>
     ) {
         switch response {
-        case .chosen(let record), .refused(.already, let record),
-            .refused(.running, let record):
-            self.waiters.wait(for: key, within: wait, until: isDone, record, completion)
+        case .chosen, .changed, .refused(.already, _), .refused(.running, _):
+            self.waiters.wait(
+                for: key, within: wait, until: isDone, response.currentRecord, completion)
         case .refused(.declared, let record) where record?.task != nil:
             completion(
                 .failure(
@@ -686,5 +682,12 @@ final class JobService {
             isCancelled = true
             stopStream?()
         }
+    }
+}
+
+extension NodeResponse {
+    /// Whether a key has the requested state, whether or not the request has changed it.
+    fileprivate var isSatisfied: Bool {
+        if case .refused(.already, _) = self { true } else { self.isChosen }
     }
 }

@@ -642,7 +642,8 @@ final class MembershipService {
                                 + "take effect",
                             checkWith: "holdfast hosts")))
             case .membership(let outcome): completion(.success(outcome))
-            case .chosen, .refused, .entry, .keys, .synced, .backup, .unreadable, .unknown,
+            case .chosen, .changed, .refused, .entry, .keys, .synced, .backup, .unreadable,
+                .unknown,
                 .noQuorum:
                 completion(.failure(self.context.failure(summary, response)))
             }

@@ -145,7 +145,8 @@ extension QueueService {
         self.node.request(.change(queue, .pauseQueue(pause))) { response in
             self.context.refreshAll { _ in
                 switch response {
-                case .chosen(let record), .refused(.already, let record):
+                case .changed, .refused(.already, _):
+                    let record = response.currentRecord
                     completion(.success(self.context.documentBuilder.queue(queue, record)))
                 case .refused(let refusal, _) where refusal != .tooLarge:
                     completion(.failure(self.unknownQueue(queue)))

@@ -279,7 +279,7 @@ final class QueueService {
         self.node.request(.change(queue, .run(spec))) { response in
             auditor.record("create queue", of: queue, response)
             switch response {
-            case .chosen: body(spec, true)
+            case .changed: body(spec, true)
             case .refused(_, let record):
                 if let found = record?.queueSpec { return body(found, false) }
                 onFailure(

@@ -58,7 +58,8 @@ final class BackupOperation {
             guard !self.isFinished else { return }
             switch response {
             case .backup(let page, let longestLease): self.send(page, longestLease)
-            case .chosen, .refused, .entry, .keys, .synced, .membership, .unknown, .noQuorum,
+            case .chosen, .changed, .refused, .entry, .keys, .synced, .membership, .unknown,
+                .noQuorum,
                 .unreadable:
                 // Retry, because the pages already sent stay valid if a majority returns with its
                 // snapshots.

@@ -396,7 +396,8 @@ final class RecoveryService {
             case .membership(.done), .membership(.restored): body(nil)
             case .membership(.refused(let refusal)):
                 body(self.failure(refusal, summary, creating: request.newClusterName))
-            case .chosen, .refused, .entry, .keys, .synced, .backup, .unreadable, .membership,
+            case .chosen, .changed, .refused, .entry, .keys, .synced, .backup, .unreadable,
+                .membership,
                 .unknown,
                 .noQuorum:
                 body(self.context.failure(summary, response, checkWith: "holdfast status"))

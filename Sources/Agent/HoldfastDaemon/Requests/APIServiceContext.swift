@@ -181,7 +181,7 @@ struct APIServiceContext {
             return APIFailure(
                 status: 413, summary: summary, why: APIFailure.oversizedRecord,
                 next: "reduce its size; nothing was changed", exit: .badData)
-        case .unknown, .chosen, .refused, .entry, .keys, .synced, .membership, .backup:
+        case .unknown, .chosen, .changed, .refused, .entry, .keys, .synced, .membership, .backup:
             let cause = EngineAdvice.cause(ofOutage: self.node.cache.health.status)
             return .outcomeUnknown(
                 summary,

@@ -164,8 +164,8 @@ final class ScheduleService {
             }
         self.node.request(.change(key, .schedule(change))) { response in
             switch response {
-            case .chosen(let record):
-                self.respond(key, record) { result in
+            case .changed(let later):
+                self.respond(key, later.current) { result in
                     var result = result.mapError(\.afterChange)
                     if case .runNow(let time?) = change, case .success(var timer) = result {
                         // The run can have ended before the record was chosen, and another begun.
@@ -205,7 +205,8 @@ final class ScheduleService {
                 completion(.failure(failure))
             case .refused(let refusal, _):
                 completion(.failure(self.failure(verb, key, refusal, response)))
-            case .unknown, .noQuorum, .entry, .keys, .synced, .membership, .backup, .unreadable:
+            case .unknown, .noQuorum, .chosen, .entry, .keys, .synced, .membership, .backup,
+                .unreadable:
                 completion(.failure(self.context.failure("cannot \(verb) '\(key)'", response)))
             }
         }

@@ -225,7 +225,3 @@ final class HostSequenceNumberController {
         return job
     }
 }
-
-extension NodeResponse {
-    var isChosen: Bool { if case .chosen = self { true } else { false } }
-}

@@ -56,7 +56,7 @@ struct DeploymentController: Controller {
 
     func backoff(after response: NodeResponse, for tag: Tag) -> Duration? {
         switch response {
-        case .chosen, .entry: nil
+        case .chosen, .changed, .entry: nil
         // The cache has yet to learn why the request was in vain.
         default: .milliseconds(100)
         }

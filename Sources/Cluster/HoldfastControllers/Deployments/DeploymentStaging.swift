@@ -289,8 +289,10 @@ struct DeploymentStaging: Sendable {
         self.window.release(after: response)
         guard let row = self.row, self.phase == .reading || self.phase == .marking else { return }
         switch response {
-        case .chosen(let record), .refused(.conflict, let record), .refused(.locked, let record):
+        // A mark names its deployment and batch, so a later record tells whether it is still there.
+        case .chosen, .changed, .refused(.conflict, _), .refused(.locked, _):
             self.progressAt = now.clocks
+            let record = response.currentRecord
             self.examine(record ?? KeyRecord(), ofJob: index, row, cache)
         case _ where response.isTimeout && Self.age(self.progressAt, now) <= Self.patience:
             self.queue.append(index)

@@ -87,7 +87,7 @@ struct PoolController: Controller {
     func backoff(after response: NodeResponse, for tag: Tag) -> Duration? {
         switch response {
         // The cache can lag behind a read.
-        case .chosen, .entry(_, nil): .milliseconds(5)
+        case .chosen, .changed, .entry(_, nil): .milliseconds(5)
         default: .milliseconds(250)
         }
     }

@@ -180,7 +180,7 @@ package struct QueueController: Controller {
     package func backoff(after response: NodeResponse, for operation: Operation) -> Duration? {
         switch response {
         // A slot that already has the turn has taken it from the assigned host.
-        case .chosen, .refused(.already, _): nil
+        case .chosen, .changed, .refused(.already, _): nil
         case .entry(_, nil) where operation.step != nil: nil
         default: Self.interval
         }

@@ -49,8 +49,25 @@ extension NodeResponse {
     /// Whether the job of a `run` request exists, because of this request or an earlier one.
     package var confirmsRun: Bool {
         switch self {
-        case .chosen, .refused(.running, _), .refused(.already, _): true
+        case .changed, .refused(.running, _), .refused(.already, _): true
         default: false
+        }
+    }
+
+    /// Whether a read or a change of a key has succeeded.
+    package var isChosen: Bool {
+        switch self {
+        case .chosen, .changed: true
+        default: false
+        }
+    }
+
+    /// The state of a key after a read or a change, which other requests may have caused.
+    package var currentRecord: KeyRecord? {
+        switch self {
+        case .chosen(let record), .refused(_, let record): record
+        case .changed(let later): later.current
+        default: nil
         }
     }
 }

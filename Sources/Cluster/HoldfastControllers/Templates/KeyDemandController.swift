@@ -73,7 +73,7 @@ struct KeyDemandController: Controller {
     mutating func startRound() { self.due = Set(self.demands.keys) }
 
     func backoff(after response: NodeResponse, for tag: Tag) -> Duration? {
-        if case .chosen = response { nil } else { .milliseconds(50) }
+        response.isChosen ? nil : .milliseconds(50)
     }
 
     mutating func receive(_ response: NodeResponse, for tag: Tag) -> Bool {
@@ -83,7 +83,7 @@ struct KeyDemandController: Controller {
         }
         guard self.demands[tag.id] != nil else { return false }
         self.demands[tag.id]?.outstandingCount -= 1
-        if case .chosen = response {} else { self.demands[tag.id]?.isConfirmed = false }
+        if !response.isChosen { self.demands[tag.id]?.isConfirmed = false }
         self.due.insert(tag.id)
         return true
     }

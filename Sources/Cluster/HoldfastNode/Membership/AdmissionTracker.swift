@@ -3,8 +3,14 @@ import HoldfastPaxos
 
 /// Tracks the admission of new hosts, and this host's own joining and removal.
 struct AdmissionTracker: Sendable {
+    struct Pending: Sendable {
+        let admission: AdmissionRequest
+        /// Whether the new host is a member, so that only the host that it replaces is left to remove.
+        var isRecorded = false
+    }
+
     /// The admissions that are in progress, by request ID.
-    private var pending: [RequestID: AdmissionRequest] = [:]
+    private var pending: [RequestID: Pending] = [:]
     /// The requests to create or join a cluster that are waiting for a response.
     private var joinRequests: [RequestID] = []
     /// The time at which this agent started to operate as a cluster member.
@@ -45,11 +51,11 @@ struct AdmissionTracker: Sendable {
     // MARK: Other hosts
 
     /// Stores an admission until the change of the host record completes.
-    mutating func store(_ admission: AdmissionRequest, for id: RequestID) {
+    mutating func store(_ admission: Pending, for id: RequestID) {
         self.pending[id] = admission
     }
 
-    mutating func popAdmission(for id: RequestID) -> AdmissionRequest? {
+    mutating func popAdmission(for id: RequestID) -> Pending? {
         self.pending.removeValue(forKey: id)
     }
 }

@@ -234,7 +234,7 @@ extension Node {
     /// Proposes the host record that admits a host to the cluster.
     mutating func admit(_ admission: AdmissionRequest, _ id: RequestID) {
         if let refusal = self.refusal(toAdmit: admission) { return self.refuse(id, refusal) }
-        self.admissions.store(admission, for: id)
+        self.admissions.store(.init(admission: admission), for: id)
         let isReplacement = admission.replaces == admission.host
         self.submit(
             .host(
@@ -380,21 +380,27 @@ extension Node {
 
     /// Responds to a user's request with the outcome of its change to a host record.
     mutating func didChangeHost(_ id: RequestID, _ outcome: RegisterChangeOutcome) {
-        let admission = self.admissions.popAdmission(for: id)
+        let pending = self.admissions.popAdmission(for: id)
+        let admission = pending?.admission
         guard let configuration = self.configuration else { return }
         let result: MembershipOutcome
         switch outcome {
         case .chosen, .refused(.host(.already), _):
-            if let admission {
+            if let pending {
                 // The new host replaces a host with a different name, which must now be removed.
-                if let replaced = admission.replaces, replaced != admission.host {
-                    return self.remove(replaced, for: admission, id)
+                if !pending.isRecorded, let replaced = pending.admission.replaces,
+                    replaced != pending.admission.host,
+                    let acceptor = self.membership.acceptor(of: replaced)
+                {
+                    return self.remove(replaced, acceptor, for: pending.admission, id)
                 }
                 result = .admitted(
                     JoinGrant(configuration: configuration, members: self.membership.members))
             } else {
                 result = .done(configuration)
             }
+        // A refusal would deny the admission, which has taken effect.
+        case _ where pending?.isRecorded == true: result = .unknown
         case .refused(.host(let refusal), _):
             result = .refused(
                 self.membershipRefusal(for: refusal, admission?.host ?? self.settings.host))
@@ -404,14 +410,10 @@ extension Node {
         self.outbox.add(.respond(id, .membership(result)))
     }
 
-    private mutating func remove(_ host: HostName, for admission: AdmissionRequest, _ id: RequestID)
-    {
-        guard let acceptor = self.membership.acceptor(of: host) else {
-            return self.refuse(id, .unknownHost(host))
-        }
-        var admission = admission
-        admission.replaces = nil
-        self.admissions.store(admission, for: id)
+    private mutating func remove(
+        _ host: HostName, _ acceptor: AcceptorID, for admission: AdmissionRequest, _ id: RequestID
+    ) {
+        self.admissions.store(.init(admission: admission, isRecorded: true), for: id)
         self.submit(
             .host(
                 .remove(

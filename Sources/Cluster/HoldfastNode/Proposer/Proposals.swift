@@ -59,6 +59,9 @@ struct Proposals: Sendable {
         let pending = PendingChange(
             id: outbox.nextID(), change: change, origin: origin,
             deadlineNanoseconds: outbox.deadline(after: timeout))
+        if let id = origin.request, change != .identity {
+            outbox.record(.submitted(id, register, change))
+        }
         guard self.hasCapacity(register) else { return [.finished(origin, .notProposed)] }
         self.enqueue(pending, to: register)
         return []
@@ -440,6 +443,7 @@ struct Proposals: Sendable {
         )
         let now = outbox.now.clocks
         var results: [ProposerState.ChangeResult] = []
+        var applied: [RegisterChange] = []
         for position in self[index].queue.indices {
             let pending = self[index].queue[position]
             let decision = batcher.add(
@@ -457,6 +461,7 @@ struct Proposals: Sendable {
                 results.append(
                     .init(id: pending.id, refusal: refusal, isInDoubt: batcher.isInDoubt))
             }
+            if decision == .applied, outbox.actions != nil { applied.append(pending.change) }
             // A rejected change may also modify the record.
             if decision == .applied || batcher.marker != nil {
                 self[index].queue[position].recordProposal(at: ballot, marker: batcher.marker)
@@ -466,6 +471,7 @@ struct Proposals: Sendable {
             !batcher.didChange || self[index].queue.contains { $0.firstProposed != nil },
             "P9: a change is marked as proposed before it is sent")
         outbox.report(batcher.violation)
+        outbox.record(.batched(register, applied))
         self[index].attempt?.results = results
         guard batcher.indeterminate.isEmpty, batcher.outOfRange.isEmpty else {
             let (unknown, outOfRange) = (Set(batcher.indeterminate), Set(batcher.outOfRange))

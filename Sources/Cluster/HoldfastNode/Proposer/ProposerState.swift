@@ -4,7 +4,7 @@ package import HoldfastRecords
 package import HoldfastSessions
 
 /// A change to a register of any record type.
-package indirect enum RegisterChange: Equatable, Sendable {
+package indirect enum RegisterChange: Hashable, Sendable {
     case key(KeyRecordChange)
     case session(SessionChange)
     case entry(EntryRecordChange)
@@ -67,7 +67,8 @@ package enum RegisterChangeOutcome: Hashable, Sendable {
 /// Identifies the operation that requested a change or read, so that the outcome can be routed back
 /// to it.
 enum ProposalOrigin: Equatable, Sendable {
-    case request(RequestID, Key)
+    case readRequest(RequestID, Key)
+    case changeRequest(RequestID, Key)
     case claim(Key, Nonce)
     /// The read of a key's stored template, which follows the claim with this nonce (C38).
     case readTemplate(of: Key, Nonce)
@@ -96,13 +97,17 @@ enum ProposalOrigin: Equatable, Sendable {
     case readDependency(of: Key)
     case startDependency
 
-    /// Whether a user waits for the outcome, and must get it at the deadline.
-    var isUserRequest: Bool {
+    /// The request of a user, who waits for the outcome and must get it at the deadline.
+    var request: RequestID? {
         switch self {
-        case .request, .entryRequest, .hostRequest: true
-        default: false
+        case .readRequest(let id, _), .changeRequest(let id, _), .entryRequest(let id, _),
+            .hostRequest(let id):
+            id
+        default: nil
         }
     }
+
+    var isUserRequest: Bool { self.request != nil }
 }
 
 /// A change to a register that is queued or in flight.

@@ -358,8 +358,9 @@ package struct RegisterChangeBatcher {
         // This change itself may be the reason that no tick is held. A rejection would make the
         // user repeat the request, and it would take effect twice.
         case (.schedule(.acknowledge), _): nil
+        // So would a caller that takes the job for that of another request, and sees it end.
+        case (.run, _): nil
         case (_, .keep(.already)): .already
-        case (.run, .keep(.running)): .running
         default: nil
         }
     }

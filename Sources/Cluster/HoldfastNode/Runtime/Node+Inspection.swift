@@ -8,6 +8,10 @@ package enum ConsensusAction: Sendable {
     case requested(PeerMessage)
     /// The next accept request derives from the record with this ballot, or from an empty register.
     case selected(Ballot?)
+    /// A request has queued a change.
+    case submitted(RequestID, RegisterID, RegisterChange)
+    /// The next accept request for the register applies these changes.
+    case batched(RegisterID, [RegisterChange])
     /// A message was dispatched, which may be from this host.
     case received(PeerMessage, from: HostName)
     case learned(RegisterID, Ballot)

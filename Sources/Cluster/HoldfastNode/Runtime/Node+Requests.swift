@@ -28,7 +28,7 @@ extension Node {
             //   if let known = self.learner.keys[key] {
             //       return self.outbox.add(.respond(id, .chosen(known.record))) }
             if !self.isVoter { self.subscription.recordRead(key, self.outbox) }
-            self.read(.key(key), for: .request(id, key), within: self.requestTimeout)
+            self.read(.key(key), for: .readRequest(id, key), within: self.requestTimeout)
         case .change(let key, .declare(let spec)) where spec.schedule != nil:
             self.declareScheduled(.declare(spec), key, id)
         case .change(let key, .deploy(let step, needsClusterTime: true)):
@@ -93,7 +93,7 @@ extension Node {
                     request: nonce, at: now, isTimeConfirmed: self.clock.isConfirmed(at: self.now)))
         }
         self.submit(
-            .key(keyChange), to: .key(key), for: .request(id, key),
+            .key(keyChange), to: .key(key), for: .changeRequest(id, key),
             within: self.requestTimeout)
     }
 
@@ -112,8 +112,13 @@ extension Node {
     /// Routes the outcome of a change or read to the component or client that requested it.
     mutating func deliverOutcome(_ origin: ProposalOrigin, _ outcome: RegisterChangeOutcome) {
         switch origin {
-        case .request(let id, let key):
+        case .readRequest(let id, let key):
             self.outbox.add(.respond(id, self.response(to: outcome, of: key)))
+        case .changeRequest(let id, let key):
+            var response = self.response(to: outcome, of: key)
+            if case .chosen(let record) = response { response = .changed(LaterRecord(record)) }
+            if case .unreadable = response, case .chosen = outcome { response = .unknown }
+            self.outbox.add(.respond(id, response))
         case .claim(let key, let nonce): self.didClaim(key, nonce, outcome)
         case .readTemplate(let key, let nonce): self.didReadTemplate(of: key, nonce, outcome)
         case .free(let key, let token): self.didFree(key, token, outcome)

@@ -14,7 +14,7 @@ struct NodeDriverTests {
     }
 
     private static func isChosen(_ response: NodeResponse) -> Bool {
-        if case .chosen = response { true } else { false }
+        response.isChosen
     }
 
     @Test("D3: The writes of one turn share a commit")

@@ -22,7 +22,7 @@ struct DrainTests {
 
     private static func declare(_ key: Key, _ spec: JobSpec, _ cluster: inout TestCluster) {
         let response = cluster.perform(.change(key, .declare(spec)), at: name("a"))
-        guard case .chosen = response else {
+        guard case .changed = response else {
             Issue.record("\(key) was not declared: \(String(describing: response))")
             return
         }

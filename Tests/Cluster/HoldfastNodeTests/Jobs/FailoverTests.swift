@@ -19,7 +19,7 @@ struct FailoverTests {
     private func running() throws -> (TestCluster, HostName) {
         var cluster = try TestCluster.serving()
         let response = cluster.perform(.change(self.job, .declare(self.spec)), at: name("a"))
-        guard case .chosen = response else {
+        guard case .changed = response else {
             Issue.record("declared: \(String(describing: response))")
             return (cluster, name("a"))
         }
@@ -244,7 +244,7 @@ struct FailoverTests {
         let spec = JobSpec(command: ["/bin/true"], start: .onDemand)
         for key in onDemandKeys {
             let response = cluster.perform(.change(key, .declare(spec)), at: host)
-            guard case .chosen = response else {
+            guard case .changed = response else {
                 Issue.record("declared: \(String(describing: response))")
                 return
             }

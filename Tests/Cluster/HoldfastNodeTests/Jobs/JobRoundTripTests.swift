@@ -105,7 +105,7 @@ struct JobRoundTripTests {
     ) throws {
         let problem: String? =
             switch cluster.perform(.change(key, change), at: host) {
-            case .chosen, .refused(.already, _): nil
+            case .changed, .refused(.already, _): nil
             case .refused(let refusal, _): "refused: \(refusal)"
             default: "not confirmed"
             }

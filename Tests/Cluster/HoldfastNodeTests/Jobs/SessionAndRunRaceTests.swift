@@ -373,7 +373,7 @@ struct SessionAndRunRaceTests {
         cluster.deliver(.diskStalled(true), to: self.a, after: .zero)
         let change = RequestedJobChange.declare(JobSpec(command: ["/bin/a"], start: .onDemand))
         let response = cluster.perform(.change(key("k"), change), at: self.b)
-        #expect(response.map { if case .chosen = $0 { true } else { false } } == true)
+        #expect(response.map { if case .changed = $0 { true } else { false } } == true)
     }
 
     @Test("M1: An unreadable configuration halts the agent instead of being treated as absent")

@@ -25,7 +25,7 @@ struct TickTests {
         _ cluster: inout TestCluster, _ spec: JobSpec = spec(), at host: HostName? = nil
     ) throws {
         let response = cluster.perform(.change(self.job, .declare(spec)), at: host ?? self.a)
-        guard case .chosen = response else {
+        guard case .changed = response else {
             throw UnexpectedResponse(text: "declared: \(String(describing: response))")
         }
     }
@@ -221,7 +221,7 @@ struct TickTests {
         }
         cluster.run(for: .seconds(5))
         for request in requests {
-            guard case .chosen = cluster.responses[request] else {
+            guard case .changed = cluster.responses[request] else {
                 Issue.record("\(String(describing: cluster.responses[request]))")
                 continue
             }

@@ -80,7 +80,7 @@ struct NonVoterUpdateFeedTests {
         let other = try #require(TestCluster.names.first { $0 != source })
         let declared = cluster.perform(
             .change(key("newer"), .declare(Self.service(on: self.d))), at: other)
-        guard case .chosen = declared else {
+        guard case .changed = declared else {
             Issue.record("\(String(describing: declared))")
             return
         }

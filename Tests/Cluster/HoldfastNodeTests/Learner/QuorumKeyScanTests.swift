@@ -15,7 +15,7 @@ struct QuorumKeyScanTests {
 
     private func declare(_ text: String, _ cluster: inout TestCluster, at host: HostName) {
         let response = cluster.perform(.change(key(text), .declare(Self.spec())), at: host)
-        if case .chosen = response { return }
+        if case .changed = response { return }
         Issue.record("\(text) was not declared: \(String(describing: response))")
     }
 

@@ -353,7 +353,7 @@ struct ProposalTests {
         let isDone = cluster.run(
             until: { $0.responses[id] != nil }, within: .milliseconds(1300))
         #expect(isDone)
-        guard case .chosen? = cluster.responses[id] else {
+        guard case .changed? = cluster.responses[id] else {
             Issue.record("\(String(describing: cluster.responses[id]))")
             return
         }

@@ -31,7 +31,7 @@ struct RegisterChangeOutcomeTests {
     }
 
     private func isChosen(_ response: NodeResponse?) -> Bool {
-        if case .chosen? = response { true } else { false }
+        if case .changed? = response { true } else { false }
     }
 
     @Test(
@@ -149,7 +149,7 @@ struct RegisterChangeOutcomeTests {
         let response = try self.preemptedStop { cluster, job in
             cluster.exit(job, on: self.b, code: 1)
         }
-        guard case .chosen(let record?)? = response else {
+        guard case .changed(let later)? = response, let record = later.current else {
             Issue.record("\(response as Any)")
             return
         }
@@ -163,7 +163,7 @@ struct RegisterChangeOutcomeTests {
         let response = try self.preemptedStop { cluster, job in
             _ = cluster.submit(.change(job, .restart), at: self.b)
         }
-        guard case .chosen(let record?)? = response else {
+        guard case .changed(let later)? = response, let record = later.current else {
             Issue.record("\(response as Any)")
             return
         }

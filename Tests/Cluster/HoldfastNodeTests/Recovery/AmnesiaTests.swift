@@ -70,7 +70,7 @@ struct AmnesiaTests {
         }
         cluster.start(self.a)
         let response = cluster.perform(.change(key("k"), .declare(Self.spec)), at: self.b)
-        guard case .chosen = response else {
+        guard case .changed = response else {
             Issue.record("two voters are a quorum: \(String(describing: response))")
             return
         }

@@ -43,27 +43,29 @@ import Testing
         return history.recorder.failures(by: JobDefinitionModel()).isEmpty
     }
 
+    private static func changed(_ record: KeyRecord) -> NodeResponse { .changed(.init(record)) }
+
     @Test("A valid sequence of changes and reads is accepted")
     func sequentialRequests() {
         #expect(
             self.isLinearizable([
                 (nil, .chosen(nil)),
                 (.start, .refused(.unknownKey, nil)),
-                (.declare(self.spec), .chosen(self.record(self.spec, request: 1))),
+                (.declare(self.spec), Self.changed(self.record(self.spec, request: 1))),
                 (.start, .refused(.already, self.record(self.spec, request: 1, token: 7))),
                 (
                     .restart,
-                    .chosen(self.record(self.spec, generation: 2, request: 2, token: 7))
+                    Self.changed(self.record(self.spec, generation: 2, request: 2, token: 7))
                 ),
                 (.stop, .unknown),
                 (
                     nil,
-                    .chosen(
+                    Self.changed(
                         self.record(
                             self.spec, generation: 2, isWanted: false, request: 3, token: 9))
                 ),
                 (.remove, .noQuorum),
-                (.remove, .chosen(self.record(nil, request: 4, token: 9))),
+                (.remove, Self.changed(self.record(nil, request: 4, token: 9))),
                 (nil, .chosen(self.record(nil, request: 4, token: 9))),
             ]))
     }
@@ -73,7 +75,8 @@ import Testing
         let first = self.record(self.spec, request: 1)
         let second = self.record(self.otherSpec, generation: 2, request: 2)
         let changes: [(RequestedJobChange?, NodeResponse)] = [
-            (.declare(self.spec), .chosen(first)), (.declare(self.otherSpec), .chosen(second)),
+            (.declare(self.spec), Self.changed(first)),
+            (.declare(self.otherSpec), Self.changed(second)),
         ]
         #expect(self.isLinearizable(changes + [(nil, .chosen(second))]))
         #expect(!self.isLinearizable(changes + [(nil, .chosen(first))]))
@@ -87,11 +90,12 @@ import Testing
             let restarted = self.record(self.spec, generation: generation, request: 2)
             #expect(
                 self.isLinearizable([
-                    (.declare(self.spec), .chosen(declared)), (.restart, .chosen(restarted)),
+                    (.declare(self.spec), Self.changed(declared)),
+                    (.restart, Self.changed(restarted)),
                 ]) == isValid)
             #expect(
                 self.isLinearizable([
-                    (.declare(self.spec), .chosen(declared)), (.restart, .unknown),
+                    (.declare(self.spec), Self.changed(declared)), (.restart, .unknown),
                     (nil, .chosen(restarted)),
                 ]) == isValid)
         }
@@ -104,7 +108,7 @@ import Testing
         for (response, isValid) in [(NodeResponse.unknown, true), (.noQuorum, false)] {
             #expect(
                 self.isLinearizable([
-                    (.declare(self.spec), .chosen(declared)), (.stop, response),
+                    (.declare(self.spec), Self.changed(declared)), (.stop, response),
                     (nil, .chosen(stopped)),
                 ]) == isValid)
         }
@@ -114,7 +118,7 @@ import Testing
     func tokensAndRequests() {
         let declared = self.record(self.spec, request: 1, token: 5)
         let start: [(RequestedJobChange?, NodeResponse)] = [
-            (.declare(self.spec), .chosen(declared))
+            (.declare(self.spec), Self.changed(declared))
         ]
         #expect(
             self.isLinearizable(

@@ -90,6 +90,9 @@ struct LaterRelease: Sendable {
     func original(_ response: NodeResponse) -> NodeResponse {
         switch response {
         case .chosen(let record?): .chosen(try? .init(bytes: self.original(record.bytes)))
+        case .changed(let later):
+            .changed(
+                LaterRecord(later.current.flatMap { try? .init(bytes: self.original($0.bytes)) }))
         case .refused(let refusal, let record?):
             .refused(refusal, try? .init(bytes: self.original(record.bytes)))
         case .entry(let record?, let refusal):

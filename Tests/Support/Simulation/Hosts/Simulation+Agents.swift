@@ -174,6 +174,11 @@ extension Simulation {
     }
 
     private mutating func execute(_ effect: NodeEffect, _ host: Int) {
+        if case .respond(let id, let response) = effect,
+            let problem = self.checker.effects.recordResponse(response, to: id, of: host)
+        {
+            self.checker.fail(.linearizable, "\(problem), answered \(Self.text(response))")
+        }
         self.notifyControllers(of: effect, on: host)
         switch self.laterRelease?.translate(effect, of: host) ?? effect {
         case .write(let writes, let number):
@@ -244,21 +249,19 @@ extension Simulation {
         self.responseChecker.checkResponse(id, response, &self.checker)
         self.jobHistory.recordResponse(id, response, at: self.now - .zero)
         self.entryHistory.recordResponse(id, response, at: self.now - .zero)
-        if response == .noQuorum { self.recordFailedPut(id) }
         if case .unreadable(let register) = response {
             self.statistics.unreadableAnswers += 1
-            self.recordFailedPut(id)
             if !self.isOlder(host) {
                 self.checker.fail(.defect, "\(self.names[host]) cannot read \(register)")
             }
         }
-        self.pendingPuts[id] = nil
         self.handleDistantResponse(id, response, on: host)
     }
 
     private static func text(_ response: NodeResponse) -> String {
         switch response {
         case .chosen(let record): "chosen, \(Self.text(record))"
+        case .changed(let later): "chosen, \(Self.text(later.current))"
         case .refused(let reason, let record): "refused (\(reason)), \(Self.text(record))"
         case .entry(let record, let refusal):
             refusal.map { "refused (\($0)), \(Self.text(record))" }

@@ -77,7 +77,6 @@ extension Simulation {
         guard let record = self.checker.recordAcceptance(register, accepted, by: vote) else {
             return
         }
-        self.responseChecker.check(record, &self.checker)
         self.log(nil, "chosen", "\(register.key) at \(accepted.ballot): \(Self.text(record))")
     }
 

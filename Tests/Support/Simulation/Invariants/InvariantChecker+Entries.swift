@@ -17,8 +17,6 @@ struct EntryCheckerState: Sendable {
     var proposedBindingEnds: [EntryID] = []
     /// The lowest rate at which a voter's clock may run, as a fraction of real time.
     var slowestClockRate = 0.99
-    /// The values of puts that failed with "no quorum" and must never be chosen.
-    var failedPuts: Set<[UInt8]> = []
     /// The highest epoch of each host whose close was chosen before a recovery.
     ///
     /// A survivor may have learned of such a close although its rows lack it.
@@ -58,9 +56,6 @@ extension InvariantChecker {
         // Resuming an agreed sequence resets its fence (R8).
         if record.fence < before.fence, EntryID(register)?.bucket != .sequences {
             self.fail(.tokensIncrease, "the fence of \(register) fell from \(before.fence)")
-        }
-        if let value = record.value, self.entries.failedPuts.contains(value) {
-            self.fail(.linearizable, "a put that failed with \"no quorum\" is chosen")
         }
         // Intermediate versions of a batch are never chosen individually, so only direct successors
         // can be checked.

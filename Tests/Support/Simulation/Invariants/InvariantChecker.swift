@@ -70,7 +70,7 @@ struct InvariantChecker: Sendable {
     private(set) var claimedCommands: [RunID: [String]] = [:]
     /// The lock holdings whose end is chosen.
     private var endedLockHoldings: Set<RunID> = []
-    private var appliedRequests: [RegisterID: Set<Nonce>] = [:]
+    var effects = EffectCounter()
     private var peerRequests: [PeerRequestID: PeerRequest] = [:]
     private var heartbeatEpochs: [HeartbeatID: Epoch] = [:]
     var staleExecutions: [StaleExecution] = []
@@ -112,7 +112,7 @@ struct InvariantChecker: Sendable {
         self.closedThrough = self.closedThrough.map { _ in 0 }
         self.registers = [:]
         self.deployments.reset()
-        self.appliedRequests = [:]
+        self.effects = EffectCounter()
     }
 
     // MARK: Processes
@@ -210,6 +210,11 @@ struct InvariantChecker: Sendable {
         let result = self.registers[register, default: RegisterHistory()].recordAcceptance(
             by: vote.voterIndex, accepted, under: vote.version, majority: vote.majority)
         if result != .unchanged, register == .successor { self.checkSuccessor(accepted) }
+        if result != .unchanged,
+            let problem = self.effects.recordChosen(register, at: accepted.ballot)
+        {
+            self.fail(.linearizable, problem)
+        }
         guard case .chosen(let before) = result else { return nil }
         self.checkChosenAcrossRecoveries(
             register, accepted, after: before?.value, isInherited: vote.coversAllRows)
@@ -279,11 +284,6 @@ struct InvariantChecker: Sendable {
             !before.isTemplateKey || before.holder == nil && before.token == record.token
         {
             self.fail(.linearizable, "\(key) was changed again by the same request")
-        }
-        if let request = record.lastRequest, request != before.lastRequest,
-            !self.appliedRequests[register, default: []].insert(request).inserted
-        {
-            self.fail(.linearizable, "one request changed \(key) twice")
         }
         self.tasks.recordChosen(key, record)
         self.checkReadiness(key, record)

@@ -31,6 +31,7 @@ struct ProposerObserver: Sendable {
         var (hasSealed, hasRequested) = (false, false)
         for action in step.actions {
             switch action {
+            case .submitted, .batched: break
             case .selected(let ballot): selected = ballot
             case .requested(let request):
                 hasRequested = true

@@ -127,7 +127,8 @@ extension Simulation {
         let chosen = self.responses.values.filter {
             switch $0 {
             case .chosen: true
-            case .refused, .entry, .keys, .synced, .membership, .backup, .unknown, .noQuorum,
+            case .changed, .refused, .entry, .keys, .synced, .membership, .backup, .unknown,
+                .noQuorum,
                 .unreadable:
                 false
             }

@@ -47,8 +47,9 @@ extension Simulation {
     @TaskLocal package static var checksState = true
 
     mutating func checkState(after event: NodeEvent?, _ effects: [NodeEffect], on host: Int) {
-        guard self.observesState, let actions = self.hosts[host].node?.value.popActions(),
-            let node = self.hosts[host].node, !self.hosts[host].isClone
+        guard let actions = self.hosts[host].node?.value.popActions() else { return }
+        self.checker.effects.record(actions, of: host)
+        guard self.observesState, let node = self.hosts[host].node, !self.hosts[host].isClone
         else { return }
         var senderVersion: UInt64?
         if case .received(let envelope, _) = event { senderVersion = envelope.version }

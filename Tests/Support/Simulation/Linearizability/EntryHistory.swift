@@ -56,7 +56,7 @@ package struct EntryHistory: Sendable {
             self.recorder.complete(
                 operationID, Self.modelResponse(operation, record, refusal), at: time)
         case .noQuorum, .unreadable: self.recorder.discard(operationID)
-        case .unknown, .chosen, .keys, .synced, .refused, .membership, .backup: break
+        case .unknown, .chosen, .changed, .keys, .synced, .refused, .membership, .backup: break
         }
     }
 

@@ -50,18 +50,22 @@ package struct JobRequestHistory: Sendable {
     ) {
         guard let request = self.pending.removeValue(forKey: id) else { return }
         switch response {
-        case .chosen(let record):
+        case .chosen(let record): self.recordRead(record, request, at: time)
+        case .changed(let later):
             if let change = request.change { self.recorder.complete(change, .done, at: time) }
-            self.recordRead(record, request, at: time)
+            self.recordRead(later.current, request, at: time)
         case .refused(.unknownKey, let record):
             if let change = request.change {
                 self.recorder.complete(change, .unknownKey, at: time)
             }
             self.recordRead(record, request, at: time)
-        case .refused(_, let record):
+        case .refused(.already, let record):
             // The key is already in the requested state. This change may have caused that (P9 °),
             // so its outcome is unknown, but it cannot take effect later.
             if let change = request.change { self.recorder.expire(change, at: time) }
+            self.recordRead(record, request, at: time)
+        case .refused(_, let record):
+            if let change = request.change { self.recorder.discard(change) }
             self.recordRead(record, request, at: time)
         case .unknown, .entry, .keys, .synced, .membership, .backup: break
         case .noQuorum, .unreadable:

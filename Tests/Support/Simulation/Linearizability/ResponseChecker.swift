@@ -18,16 +18,12 @@ struct ResponseChecker: Sendable {
         var newestBallot: Ballot?
         /// For a listing, the keys that had a chosen record at the time of the request.
         var chosenKeys: [Key] = []
-        /// The job spec that the request writes, which is unique to this request.
-        var declaredSpec: JobSpec?
         /// Whether the response waits for a state transfer to other hosts, which can take a minute.
         var waitsForStateTransfer = false
     }
 
     private var pending: [RequestID: PendingRequest] = [:]
     private var lastRequest: RequestID = 0
-    /// The specs of requests that failed with "no quorum" and must never be chosen.
-    private var failedSpecs: [JobSpec] = []
 
     mutating func recordRequest(
         _ request: NodeRequest, to process: InvariantChecker.AgentProcess,
@@ -36,10 +32,9 @@ struct ResponseChecker: Sendable {
         self.lastRequest += 1
         var register: RegisterID?
         var chosenKeys: [Key] = []
-        var spec: JobSpec?
         var waitsForStateTransfer = false
         switch request {
-        case .read(let target): register = .key(target)
+        case .read(let target), .change(let target, _): register = .key(target)
         case .setVoters, .setReplacementDelay: waitsForStateTransfer = true
         case .createCluster, .join, .admit, .remove, .drain, .rekey, .rebalance, .recover, .restore,
             .backup,
@@ -48,22 +43,11 @@ struct ResponseChecker: Sendable {
         case .listKeys: chosenKeys = checker.chosenKeys
         case .syncAll, .listUnlearned: break
         case .readEntry(let target, _), .changeEntry(let target, _, _): register = target.register
-        case .change(let target, let change):
-            register = .key(target)
-            switch change {
-            case .declare(let declared), .run(let declared), .stopTemplateKey(let declared):
-                spec = declared
-            case .deploy, .removeRevision, .remove, .start, .stop, .restart, .move, .decideMove,
-                .schedule, .automatic,
-                .pauseQueue:
-                break
-            }
         }
         self.pending[self.lastRequest] = PendingRequest(
             register: register, agent: process,
             newestBallot: register.flatMap { checker.registers[$0]?.newest?.ballot },
-            chosenKeys: chosenKeys,
-            declaredSpec: spec, waitsForStateTransfer: waitsForStateTransfer)
+            chosenKeys: chosenKeys, waitsForStateTransfer: waitsForStateTransfer)
         return self.lastRequest
     }
 
@@ -78,6 +62,7 @@ struct ResponseChecker: Sendable {
         case .chosen(let record), .refused(_, let record):
             self.check(
                 record.map { $0.bytes }, request, response, &checker)
+        case .changed(let later): self.check(later.current?.bytes, request, response, &checker)
         case .entry(let record, _):
             self.check(
                 record.map { $0.bytes }, request, response, &checker)
@@ -86,9 +71,7 @@ struct ResponseChecker: Sendable {
                 checker.fail(
                     .linearizable, "'\(key)' was chosen before keys were listed without it")
             }
-        case .unknown, .synced, .membership, .backup: break
-        case .noQuorum, .unreadable:
-            if let spec = request.declaredSpec { self.failedSpecs.append(spec) }
+        case .unknown, .synced, .membership, .backup, .noQuorum, .unreadable: break
         }
     }
 
@@ -111,12 +94,6 @@ struct ResponseChecker: Sendable {
                     + "\(response)")
             return
         }
-    }
-
-    /// Checks that a change that was reported as failed is never chosen (P9).
-    func check(_ record: KeyRecord, _ checker: inout InvariantChecker) {
-        guard let spec = record.job?.spec, self.failedSpecs.contains(spec) else { return }
-        checker.fail(.linearizable, "a change that failed with \"no quorum\" is chosen")
     }
 
     /// Allows any response to the pending requests, because either the lost cluster or its

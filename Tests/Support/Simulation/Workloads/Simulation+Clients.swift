@@ -53,7 +53,6 @@ extension Simulation {
         if case .syncAll = request { self.recordListing(id, on: host) }
         self.jobHistory.recordRequest(id, request, at: self.now - .zero)
         self.entryHistory.recordRequest(id, request, at: self.now - .zero)
-        if case .changeEntry(_, .put(let put), _) = request { self.pendingPuts[id] = put.value }
         self.log(host, "client", "sends request \(id): \(Self.text(request))")
         self.deliverToAgent(host, .requested(id, request))
         return id

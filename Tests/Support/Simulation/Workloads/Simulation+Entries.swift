@@ -155,11 +155,6 @@ extension Simulation {
         self.checker.entries.proposedBindingEnds = []
     }
 
-    mutating func recordFailedPut(_ id: RequestID) {
-        guard let value = self.pendingPuts[id] else { return }
-        self.checker.entries.failedPuts.insert(value)
-    }
-
     /// Requires that every entry whose binding has ended was deleted.
     mutating func requireEndedBindingsDeleted() {
         guard self.violation == nil, self.hasQuorum else { return }
