@@ -155,8 +155,8 @@ TEST_PHASES = {
     "components": r"^(?!EndToEndTests\.)",
     "end-to-end": rf"^EndToEndTests\.(?!.*({BESIDE_COMPUTE}|{ON_ETCD}|{ON_POSTGRESQL}))",
     "chaos": "ChaosTests/underLoad",
-    "etcd": rf"^SmokeTests\.SmokeTests|^HoldfastEngineTests|{ON_ETCD}",
-    "postgresql": rf"^SmokeTests\.SmokeTests|^HoldfastEngineTests|{ON_POSTGRESQL}",
+    "etcd": rf"^SmokeTests\.SmokeTests|^HoldfastEngineTests|EffectTests|{ON_ETCD}",
+    "postgresql": rf"^SmokeTests\.SmokeTests|^HoldfastEngineTests|EffectTests|{ON_POSTGRESQL}",
 }
 PHASES = ("package mutants models simulation fuzz sanitizer confined shell swiftpm components end-to-end chaos "
           "etcd postgresql disks interruptions budgets install release limits manual interfaces").split()

@@ -40,9 +40,10 @@ extension EndToEndTests {
                         "/usr/bin/python3 -B \(TestPrograms.pythonActor)", TestPrograms.swiftActor,
                         try TestPrograms.buildGoActor(in: path),
                     ].map { "\($0) effects" }
-                let workers = try commands.indices.map {
+                // Each host has one worker of each kind.
+                let workers = try (0..<commands.count * 3).map {
                     try cluster.startShell(
-                        "exec \(commands[$0]) w\($0) trace stop", at: cluster.hosts[$0 % 3],
+                        "exec \(commands[$0 / 3]) w\($0) trace stop", at: cluster.hosts[$0 % 3],
                         output: "w\($0).log")
                 }
                 defer { for worker in workers { worker.signal(SIGKILL) } }
@@ -58,21 +59,27 @@ extension EndToEndTests {
         }
 
         /// Resets the connections to one host again and again, and sometimes lets that host hear nothing.
+        ///
+        /// Its replies are slow before that, so that most of its requests are in flight.
         private static func resetConnections(
             of cluster: Cluster, for seconds: Double, _ generator: inout TestRandom
         ) throws {
             let (network, deadline) = (try cluster.network, MonotonicClock.now() + seconds)
             while MonotonicClock.now() < deadline {
                 let victim = cluster.hosts[Int.random(in: 0..<3, using: &generator)].name
-                let isDeaf = Int.random(in: 0..<4, using: &generator) == 0
-                network.set { _, receiver in
-                    receiver != victim
-                        ? .healthy : isDeaf ? .cut : LinkConditions(resetsConnections: true)
+                let kind = Int.random(in: 0..<4, using: &generator)
+                func inject(_ conditions: LinkConditions, for seconds: ClosedRange<Double>) {
+                    network.set { _, receiver in receiver == victim ? conditions : .healthy }
+                    MonotonicClock.sleep(Double.random(in: seconds, using: &generator))
                 }
-                MonotonicClock.sleep(
-                    Double.random(in: isDeaf ? 0.5...6 : 0.05...0.5, using: &generator))
-                network.heal()
-                MonotonicClock.sleep(Double.random(in: 0.1...1, using: &generator))
+                inject(LinkConditions(delay: 0.15...0.15), for: 0.3...0.8)
+                // A request times out after 5 s.
+                switch kind {
+                case 0: inject(.cut, for: 5.5...7)
+                case 1: inject(.cut, for: 0.5...3)
+                default: inject(LinkConditions(resetsConnections: true), for: 0.05...0.5)
+                }
+                inject(.healthy, for: 0.1...1)
             }
         }
 
