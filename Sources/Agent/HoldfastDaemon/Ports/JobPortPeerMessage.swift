@@ -117,7 +117,9 @@ extension ByteWriter {
 
     private mutating func write(_ failure: APIFailure) {
         self.write(UInt16(failure.status))
-        for text in [failure.summary, failure.why, failure.next] { self.write(text) }
+        for text in [failure.document.code ?? "", failure.summary, failure.why, failure.next] {
+            self.write(text)
+        }
         self.write(failure.document.exit)
     }
 }
@@ -146,6 +148,7 @@ extension ByteReader {
         return APIFailure(
             status: Int(try self.integer(UInt16.self)),
             document: ErrorDocument(
+                code: ErrorCode(rawValue: try self.text(limit: limit)),
                 message: try self.text(limit: limit), cause: try self.text(limit: limit),
                 hint: try self.text(limit: limit), exit: try self.integer()))
     }

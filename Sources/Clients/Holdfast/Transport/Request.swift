@@ -57,7 +57,9 @@ package struct Request: Sendable {
     }
 
     /// Whether the request can change state, so that a missing response leaves its outcome unknown.
-    var isMutating: Bool { self.method != "GET" }
+    var isMutating: Bool {
+        self.method != "GET" && !self.target.hasPrefix(AnyEndpoint.checkPrerequisites.path)
+    }
 }
 
 extension Duration {

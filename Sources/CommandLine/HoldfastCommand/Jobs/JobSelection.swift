@@ -18,6 +18,8 @@ struct JobSelection {
     private(set) var statuses: [Key: KeyDocument] = [:]
     /// Whether the command line names exactly one job, so that the output need not repeat its name.
     private(set) var isSingle: Bool
+    /// The jobs whose request was sent ahead of their turn, and may have taken effect.
+    var requested: Set<Key> = []
     private let verb: String
 
     /// Selects jobs.
@@ -104,7 +106,9 @@ struct JobSelection {
             do {
                 try body(key)
             } catch {
-                let rest = self.keys.filter { !done.contains(group($0)) }.map(\.text)
+                let rest = self.keys.filter {
+                    !done.contains(group($0)) && !self.requested.contains($0)
+                }.map(\.text)
                 if !rest.isEmpty {
                     Output.error("holdfast: did not \(self.verb) \(Formatting.names(rest))")
                 }

@@ -38,13 +38,17 @@ struct StartCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.connection.client()
-        let jobs = try JobSelection(self.keys, to: "start", client) { $0.phase != .finished }
+        var jobs = try JobSelection(self.keys, to: "start", client) { $0.phase != .finished }
         // A job may depend on a later one. Each start is sent once, because another could repeat the job.
         var results: [Key: Result<KeyDocument, APIFailure>] = [:]
         for key in jobs.keys.dropFirst() where !self.waitOptions.noWait {
             results[key] = Result { () throws(APIFailure) in
                 try client.send(EndpointRequest(.startJob, key.text))
             }
+            if case .failure(let failure) = results[key], failure.exitStatus != .temporary {
+                continue
+            }
+            jobs.requested.insert(key)
         }
         try jobs.forEach { key in
             var document =

@@ -177,6 +177,7 @@ struct KVFailureDocument: Encodable {
     }
 
     var outcome: Outcome
+    var code: String?
     var summary: String
     var why: String
     var next: String
@@ -185,6 +186,7 @@ struct KVFailureDocument: Encodable {
 
     init(outcome: Outcome, _ failure: APIFailure) {
         self.outcome = outcome
+        self.code = failure.document.code
         self.summary = failure.summary
         self.why = failure.why
         self.next = failure.next
@@ -192,7 +194,7 @@ struct KVFailureDocument: Encodable {
     }
 
     enum CodingKeys: String, CodingKey {
-        case outcome
+        case outcome, code
         case summary = "error"
         case why = "cause"
         case next = "hint"
