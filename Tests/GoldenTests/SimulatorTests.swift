@@ -26,11 +26,11 @@ struct SimulatorTests {
         case .crashes: ([1], [\.agentCrashes])
         case .partitions: ([2, 4], [\.oneWayCuts, \.partialCuts, \.isolations, \.failovers])
         case .guards: ([2], [\.guardKills, \.guardStops, \.guardDisconnections])
-        case .forgetful: ([1], [\.diskRollbacks, \.amnesias])
+        case .forgetful: ([3], [\.diskRollbacks, \.amnesias])
         case .schedules: ([1], [\.wallClockSteps, \.powerCuts, \.launches])
         case .entries: ([2], [\.agentCrashes, \.isolations, \.bindingEnds])
         case .locks: ([1], [\.agentCrashes, \.isolations, \.lockGrants])
-        case .queues: ([1], [\.tasks, \.taskRuns, \.poisonTaskCrashes, \.rivalOperations])
+        case .queues: ([5], [\.tasks, \.taskRuns, \.poisonTaskCrashes, \.rivalOperations])
         case .templates: ([1], [\.agentCrashes, \.launches])
         case .controllers:
             (
@@ -55,7 +55,7 @@ struct SimulatorTests {
         case .durations: ([1], [\.reconfigurations, \.isolations, \.agentCrashes])
         case .releases: ([1, 5], [\.unreadableAnswers, \.taskRuns])
         case .collections: ([1], [\.reconfigurations, \.conflicts, \.agentCrashes])
-        case .undying: ([23], [\.slowKills])
+        case .undying: ([7], [\.slowKills])
         }
     }
 

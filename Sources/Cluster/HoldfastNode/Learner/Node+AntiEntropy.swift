@@ -132,15 +132,20 @@ extension Node {
 
     // MARK: Repair (P11, P21)
 
+    /// Returns whether this voter has accepted a proposal above `agreed` that is not known to be chosen (P21).
+    func hasProposal(for register: RegisterID, above agreed: Accepted?) -> Bool {
+        // mutant p21ProposalIsSettled: return false
+        guard self.mayVote, register.bucket != RegisterID.sessionBucket,
+            let local = self.acceptor.acceptedBallot(of: register)
+        else { return false }
+        return [agreed?.ballot, self.learner.ballot(of: register)].allSatisfy {
+            $0.map { $0 < local } ?? true
+        }
+    }
+
     /// Completes or overwrites a proposal that this voter has accepted, and that a majority lacks (P21).
     mutating func settleProposal(of register: RegisterID, above agreed: Accepted?) {
-        // mutant p21ProposalIsSettled: return
-        guard self.mayVote, register.isKeyOrEntry || register.bucket == RegisterID.hostBucket,
-            let local = self.acceptor.acceptedBallot(of: register),
-            [agreed?.ballot, self.learner.ballot(of: register)].allSatisfy({
-                $0.map { $0 < local } ?? true
-            })
-        else { return }
+        guard self.hasProposal(for: register, above: agreed) else { return }
         // The next read repeats a write that fails.
         self.scheduleRead(register, after: Self.rereadDelay)
         guard !self.proposals.isQueued(.background, at: register) else { return }

@@ -111,7 +111,10 @@ extension Node {
             return
         }
         // A record that was learned during the read may have to be verified again.
-        if !register.isKeyOrEntry || self.learner.ballot(of: register) == nil {
+        // P21: only the pending read settles a proposal, so no other read may cancel it.
+        if !register.isKeyOrEntry || self.learner.ballot(of: register) == nil,
+            !self.hasProposal(for: register, above: nil)
+        {
             self.antiEntropy.cancelRead(of: register)
         }
         if self.mayVote { self.tombstoneGC.recordAbsent(register) }

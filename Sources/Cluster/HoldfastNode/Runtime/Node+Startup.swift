@@ -111,9 +111,9 @@ extension Node {
     /// Immediately retries the operations that may have been waiting for the local vote.
     private mutating func didStartVoting() {
         self.startStateTransferIfNeeded()
-        // The ballot scan may have finished without this voter, whose disk may store records that
+        // The ballot scan may have advanced without this voter, whose disk may store records that
         // no other voter has.
-        if self.antiEntropy.hasScanned { self.resyncCache() }
+        if self.antiEntropy.hasScanned || self.antiEntropy.isScanning { self.resyncCache() }
         self.readSession()
         self.sendHeartbeat()
     }

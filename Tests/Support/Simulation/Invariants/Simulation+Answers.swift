@@ -13,7 +13,7 @@ extension Simulation {
             for host in simulation.originalHosts
             where simulation.isInCluster(host) && host.node?.value.isVoter == true {
                 for (register, accepted) in host.disk.durable.registers
-                where (register.isEntry || register.bucket == RegisterID.keyBucket)
+                where register.bucket != RegisterID.sessionBucket
                     && !accepted.isTombstone(of: register)
                 {
                     let chosen = simulation.checker.registers[register]?.newest?.ballot
