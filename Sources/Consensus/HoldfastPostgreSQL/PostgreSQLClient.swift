@@ -161,6 +161,15 @@ package final class PostgreSQLClient: StoreClient {
                     "PostgreSQL at \(connection.name) may not have replicated a commit",
                     advice: "check its log and its synchronous standbys"))
         }
+        // V1: a dump that is loaded twice adds a second head, and then fails to add the primary key.
+        func requireOneHead(among count: Int) throws(Failure) {
+            guard count > 1 else { return }
+            throw Failure(
+                error: StoreError(
+                    "the table holdfast_heads at \(connection.name) has \(count) rows for \(cluster), and no primary key",
+                    advice: "restore the dump again with 'pg_restore --clean --if-exists "
+                        + "--single-transaction', or drop both tables before you load it"))
+        }
         switch call {
         case .trialWrite:
             // No cluster has this name. Its lock lets only one session wait for a missing standby.
@@ -177,6 +186,7 @@ package final class PostgreSQLClient: StoreClient {
             let rows = try connection.run(
                 "SELECT head FROM holdfast_heads WHERE cluster = $1", [.text(cluster)], by: deadline
             )
+            try requireOneHead(among: rows.count)
             return StoreResponse(head: rows.first?.first)
         case .list(let last, let limit):
             // The head has the empty key, and therefore comes first.
@@ -187,6 +197,7 @@ package final class PostgreSQLClient: StoreClient {
                 ORDER BY key LIMIT \(limit)) ORDER BY 1
                 """, [.text(cluster), .bytes(last)], by: deadline)
             let rows = found.map { StoreRow(key: $0[0], value: $0[1]) }
+            try requireOneHead(among: rows.prefix { $0.key.isEmpty }.count)
             let head = rows.first.flatMap { $0.key.isEmpty ? $0.value : nil }
             return StoreResponse(head: head, rows: Array(rows.dropFirst(head == nil ? 0 : 1)))
         case .commit(let commit):
@@ -219,8 +230,8 @@ package final class PostgreSQLClient: StoreClient {
                 "INSERT INTO holdfast_heads AS old VALUES ($1, $3) "
                     + "ON CONFLICT (cluster) DO UPDATE SET head = $3 WHERE old.head = $3"
             } else {
-                "UPDATE holdfast_heads SET head = $3 "
-                    + "WHERE cluster = $1 AND head IN ($2, $3)"
+                "UPDATE holdfast_heads SET head = $3 WHERE cluster = $1 AND head IN ($2, $3) "
+                    + "AND (SELECT pg_catalog.count(*) FROM holdfast_heads WHERE cluster = $1) = 1"
             }
         var text = "WITH swap AS (\(swap) RETURNING 1)"
         if !commit.puts.isEmpty {

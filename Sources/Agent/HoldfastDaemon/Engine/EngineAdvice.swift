@@ -79,9 +79,9 @@ struct EngineAdvice {
         if problem == .restored, self.outage != nil, let standby = self.store.missingStandby {
             return (
                 problem.text(of: self.engine) + ", so nothing runs",
-                "start or reconnect the standby \(standby), so that \(self.voter) can repair it. Only if "
-                    + "that host is lost permanently, run "
-                    + "\(QuorumLossAdvice.command(without: [standby], self.status)) on \(self.voter)."
+                "start or reconnect the standby \(standby), so that \(self.voter) can repair it. If "
+                    + "\(standby) is up and this problem stays, run 'holdfast recover' on \(self.voter). Only if "
+                    + "that host is lost permanently, add '--lost \(shell: standby)'."
             )
         }
         let steps =

@@ -152,7 +152,7 @@ extension EndToEndTests {
         @Test(
             "Jobs and locks run through the restore of a dump, which loses nothing (V13 to V15)",
             arguments: [
-                "pg_restore --clean -d ops dump",
+                "pg_restore --clean --if-exists --single-transaction -d ops dump",
                 "psql -c 'DROP SCHEMA holdfast CASCADE'; sleep 8; pg_restore -f - dump "
                     + "| sed '/^COPY .*holdfast_rows/i SELECT pg_sleep(3);' | psql -v ON_ERROR_STOP=1",
             ])
@@ -164,6 +164,26 @@ extension EndToEndTests {
                 } restore: {
                     try database.runPrograms(script)
                 }
+            }
+        }
+
+        @Test("V1: A dump that is loaded twice is refused, and the advised restore repairs it")
+        func twoHeads() throws {
+            try Cluster.runFormed(.init(size: 2, postgresql: .init())) { cluster in
+                let database = try #require(cluster.postgresql)
+                try database.runPrograms(
+                    """
+                    pg_dump -Fc -f dump; psql -c 'ALTER TABLE holdfast.holdfast_heads DROP CONSTRAINT holdfast_heads_pkey'
+                    pg_restore -d ops -a -t holdfast_heads dump
+                    """)
+                for host in cluster.hosts {
+                    try cluster.retryUntilSuccess(
+                        "holdfast status 2>&1 | tr -s ' \\n' ' ' | grep 'no primary key.*--single-transaction'",
+                        at: host)
+                }
+                try database.runPrograms(
+                    "pg_restore --clean --if-exists --single-transaction -d ops dump")
+                try cluster.retryUntilSuccess("holdfast kv put late 1 && holdfast status")
             }
         }
 
