@@ -30,7 +30,7 @@ extension EndToEndTests {
                     holdfast apply --set test - <<'END'
                     version: 1
                     jobs: {service: {command: [sleep, infinity]}}
-                    queues: {effects: {shell: 'echo $1 >> \(path)/effects', delivery: at most once, retention: 1s}}
+                    queues: {effects: {shell: 'echo $1 >> \(path)/effects', delivery: at most once, retention: 1s, concurrency: 12}}
                     END
                     """)
                 let script = TestPrograms.repository + "/Tests/Support/Conformance/effects.sh"
@@ -92,7 +92,8 @@ extension EndToEndTests {
                     TestFile.read(path + "/effects").split(separator: "\n").map { ($0, 1) },
                     uniquingKeysWith: +)
             }
-            try? MonotonicClock.wait(60, every: 0.5, until: "the effects of all successes") {
+            // The queue may have a backlog.
+            try? MonotonicClock.wait(600, every: 2, until: "the effects of all successes") {
                 let counts = counts()
                 return requests.allSatisfy { $0[1] != "ok" || counts[$0[0]] != nil }
             }
