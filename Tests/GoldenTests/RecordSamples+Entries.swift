@@ -1,6 +1,7 @@
 import HoldfastCore
 import HoldfastJSON
 import HoldfastJSONEncoder
+import HoldfastPaxos
 
 @testable import HoldfastControllers
 @testable import HoldfastRecords
@@ -52,6 +53,18 @@ extension RecordSamples {
         var log = PermitLog()
         log.take(3, RateLimit(count: 100, period: .seconds(60)), at: self.time(0))
         return [EncodedSample("permit-log", log, log.bytes, PermitLog.init(bytes:))]
+    }
+
+    func restoreHolds() -> [EncodedSample] {
+        [
+            ("held", RestoreHold(addresses: ["10.0.0.1:7411", "b:7411"])),
+            ("released", RestoreHold(addresses: [], releasedAt: self.time(0))),
+        ].map { EncodedSample($0, $1, $1.bytes, RestoreHold.init(bytes:)) }
+    }
+
+    func uncheckedPeers() -> [EncodedSample] {
+        let peers = UncheckedPeers(limits: [self.host: 4], commitNumber: 9)
+        return [EncodedSample("unchecked-peers", peers, peers.bytes, UncheckedPeers.init(bytes:))]
     }
 
     func runHistories() throws -> [EncodedSample] {

@@ -20,6 +20,8 @@ struct StoredRecordTests {
             ("key", nil, try samples.keys()), ("job", record, try samples.jobs()),
             ("schedule", record, try samples.schedules()), ("entry", nil, try samples.entries()),
             ("task", nil, try samples.tasks()), ("permit-log", nil, samples.permitLogs()),
+            ("restore-hold", Int(EntryRecord().bytes[0]), samples.restoreHolds()),
+            ("unchecked-peers", store, samples.uncheckedPeers()),
             ("past-runs", nil, try samples.runHistories()),
             ("revisions", nil, samples.revisionHistories()),
             ("deployments", nil, samples.ledgers()),

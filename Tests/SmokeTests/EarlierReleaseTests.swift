@@ -32,7 +32,9 @@ struct EarlierReleaseTests {
                     try host.start()
                     try host.waitUntilResponding()
                 }
-                try cluster.expectCommand("holdfast init test --from backup", at: cluster.hosts[1])
+                try cluster.expectCommand(
+                    "holdfast init test --from backup && holdfast recover --name test",
+                    at: cluster.hosts[1])
                 for host in cluster.hosts {
                     try cluster.retryUntilSuccess(
                         "holdfast whereis web@1 && holdfast whereis web@2", at: host)

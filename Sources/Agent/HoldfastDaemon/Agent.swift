@@ -392,9 +392,10 @@ package final class Agent: Sendable {
             vmClock: vmClock, logs: logs, notifications: notifications, lease: configuration.lease,
             logger: self.logger, loop: loop)
         peers.onDown = { notifications.post(.disconnected($0, at: NodeDriver.now())) }
-        peers.onRemoval = { host in
-            loop.execute { state.value?.driver.step(.rejectedAsRemoved(by: host)) }
+        peers.onHandshake = { event in
+            loop.execute { state.value?.driver.step(.handshake(event)) }
         }
+        peers.driver = driver
         driver.peerEvents = peers
         driver.onStoreRequest = { request in
             store?.perform(request) { event in loop.execute { state.value?.driver.step(event) } }

@@ -58,10 +58,6 @@ package final class PeerNetwork {
     private var listedAddress: PeerAddress?
     private let loop: any EventLoop
     private var peers: [HostName: Peer] = [:]
-    /// The hosts that were removed from the cluster.
-    ///
-    /// Their hellos are rejected with the status `removed`.
-    private var removed: Set<HostName> = []
     /// The inbound connections that have not sent a hello yet.
     private var awaitingHello = UnauthenticatedConnections()
     /// The connections whose one-shot request is waiting for a response.
@@ -136,13 +132,10 @@ package final class PeerNetwork {
     /// A listed address is only a hint. It replaces the address from the peer's hello only if it
     /// differs from the previously listed address.
     ///
-    /// - Parameters:
-    ///   - peers: The members of the cluster. The entry for this host is not dialed.
-    ///   - removed: The hosts to notify of their removal when they connect.
-    package func set(peers: [PeerInfo], removed: Set<HostName> = []) {
+    /// - Parameter peers: The members of the cluster. The entry for this host is not dialed.
+    package func set(peers: [PeerInfo]) {
         self.loop.preconditionInEventLoop()
         guard !self.isStopped else { return }
-        self.removed = removed
         self.listedAddress = peers.first { $0.host == self.localHost }?.address
         let (names, key) = (Set(peers.map(\.host)), self.security.key)
         self.security.passes.withLock { $0.derive(for: Array(names), from: key) }
@@ -384,11 +377,11 @@ extension PeerNetwork {
         _ hello: PeerHello, key: TLSPeerPublicKey, from channel: any Channel
     ) -> PeerHelloStatus {
         guard hello.receiver == self.localHost else { return .wrongReceiver }
-        guard let peer = self.peers[hello.sender] else {
-            return self.removed.contains(hello.sender) ? .removed : .unknownSender
+        guard let peer = self.peers[hello.sender], peer.info.directoryID == hello.directoryID else {
+            let isRetired = self.delegate?.hasRetired(hello.directoryID, of: hello.sender) == true
+            return isRetired ? .removed : .unknownSender
         }
-        guard peer.info.directoryID == hello.directoryID else { return .removed }
-        guard key.authenticates(peer.info.key) else { return .wrongKey }
+        guard key.authenticates(peer.info.key), !hello.isProbe else { return .wrongKey }
         guard
             peer.inbound == nil || peer.incarnation == hello.incarnation
                 || peer.lastReceived + self.silenceTimeout <= .now()
@@ -409,6 +402,13 @@ extension PeerNetwork {
         peer.link.dialNow()
         self.reportRoute(of: hello.sender)
         return .accepted
+    }
+
+    /// Reports a rejected hello, and returns the description of this host's cluster for the reply.
+    func describeCluster(rejecting hello: PeerHello, as status: PeerHelloStatus) -> [UInt8]? {
+        hello.cluster.flatMap {
+            self.delegate?.didRejectHello(status, of: hello.sender, cluster: $0)
+        }
     }
 
     /// Passes a one-shot request from an unauthenticated peer to the delegate.
@@ -464,9 +464,11 @@ extension PeerNetwork {
         let bound =
             self.listenAddress.port == 0
             ? self.localAddress ?? self.listenAddress : self.listenAddress
-        return PeerHello(
+        var hello = PeerHello(
             sender: self.localHost, receiver: host, incarnation: self.incarnation,
             directoryID: self.directoryID, address: self.advertisedAddress ?? bound)
+        hello.cluster = self.delegate?.describeCluster()
+        return hello
     }
 
     /// Returns the fingerprint of the key that `host` must authenticate with.
@@ -496,10 +498,12 @@ extension PeerNetwork {
     /// Hosts may have swapped addresses. If the key belongs to another peer, that peer is dialed at
     /// this address. If the key is this host's own, the expected peer may now have this host's
     /// previous address.
+    ///
+    /// - Returns: Whether an unknown agent answers at the peer's address, and may run a second cluster.
     func link(
         _ link: OutboundPeerConnection, didReceiveUnexpectedKey key: TLSPeerPublicKey?,
         at address: PeerAddress
-    ) {
+    ) -> Bool {
         var status = PeerHelloStatus.unexpectedKey
         if key?.fingerprint == self.security.fingerprint {
             status = .connectedToSelf
@@ -511,9 +515,10 @@ extension PeerNetwork {
             self.recordVerifiedAddress(of: other, at: address)
         }
         if address == link.addresses.advertised { self.linkWasRejected(status, by: link.host) }
+        return status == .unexpectedKey && key != nil
     }
 
-    func linkWasRejected(_ status: PeerHelloStatus, by host: HostName) {
-        self.delegate?.helloWasRejected(status, by: host)
+    func linkWasRejected(_ status: PeerHelloStatus, by host: HostName, cluster: [UInt8]? = nil) {
+        self.delegate?.helloWasRejected(status, by: host, cluster: cluster)
     }
 }

@@ -23,8 +23,18 @@ package protocol PeerNetworkDelegate: AnyObject {
         _ reason: PeerConnectionCloseReason, from address: PeerAddress?, count: UInt64)
     /// Called when the host at the address of `host` has rejected this host's hello.
     ///
-    /// Every later connection attempt sends the hello again.
-    func helloWasRejected(_ status: PeerHelloStatus, by host: HostName)
+    /// Every later connection attempt sends the hello again. `cluster` is the description that the other host has sent.
+    func helloWasRejected(_ status: PeerHelloStatus, by host: HostName, cluster: [UInt8]?)
+    /// Called when this host rejects a hello that describes its sender's cluster.
+    ///
+    /// Only with `nameTaken` is the sender authenticated.
+    ///
+    /// - Returns: The description of this host's cluster for the reply, if the sender may have it.
+    func didRejectHello(_ status: PeerHelloStatus, of host: HostName, cluster: [UInt8]) -> [UInt8]?
+    /// Returns the description of this host's cluster for a hello.
+    func describeCluster() -> [UInt8]?
+    /// Returns whether a data directory that is not a peer is known to be removed or replaced.
+    func hasRetired(_ directory: Identifier128, of host: HostName) -> Bool
     /// Called when a one-shot request arrives from a host that is not a member.
     ///
     /// - Parameters:

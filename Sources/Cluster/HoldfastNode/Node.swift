@@ -54,6 +54,8 @@ package struct Node: ~Copyable, Sendable {
         case readUnlearned
         case reconcileAll
         case watermarkRetry
+        /// Checks whether the members still refuse this host as a clone.
+        case exclusionCheck
         case entryExpiry(EntryID)
         case livenessCheck
         case keyScanRetry(UInt64)
@@ -115,6 +117,9 @@ package struct Node: ~Copyable, Sendable {
     /// Whether this node runs in a clone of another machine (M4).
     var cloneState = CloneState.original
     let storedVMGeneration: VMGeneration?
+    var refusals = HandshakeRefusals()
+    /// Whether a member proves that this host was removed or cloned, so that it neither votes nor runs jobs (M20).
+    var isExcluded = false
 
     // The voter's state.
     var acceptor: Acceptor
@@ -165,6 +170,7 @@ package struct Node: ~Copyable, Sendable {
     var cacheAudit = StaleCacheRecordScan()
     /// The state of a recovery from the loss of a majority.
     var recovery = QuorumLossRecovery()
+    var holdReading: HoldReading?
     /// The replication state, if this host is the replica of a sole voter.
     var replica: Replica?
     var replicaFeed = ReplicaFeed()
@@ -254,6 +260,8 @@ package struct Node: ~Copyable, Sendable {
         self.rollbackDetector = other.rollbackDetector
         self.cloneState = other.cloneState
         self.storedVMGeneration = other.storedVMGeneration
+        self.refusals = other.refusals
+        self.isExcluded = other.isExcluded
         self.acceptor = other.acceptor
         self.sessionVoter = other.sessionVoter
         self.ttlTracker = other.ttlTracker
@@ -287,6 +295,7 @@ package struct Node: ~Copyable, Sendable {
         self.tombstoneGC = other.tombstoneGC
         self.cacheAudit = other.cacheAudit
         self.recovery = other.recovery
+        self.holdReading = other.holdReading
         self.replica = other.replica
         self.replicaFeed = other.replicaFeed
         self.announcedReplica = other.announcedReplica
@@ -340,7 +349,7 @@ package struct Node: ~Copyable, Sendable {
         case .diskStalled(let isStalled):
             self.session.diskStallStart = isStalled ? self.now.clocks : nil
             self.checkDisks()
-        case .rejectedAsRemoved(let host): self.externalStore.removalReporters.insert(host)
+        case .handshake(let event): self.handle(event)
         case .storeNearlyFull(let isFull): self.externalStore.isNearlyFull = isFull
         case .directoryStalled(let isStalled):
             self.session.directoryStallStart = isStalled ? self.now.clocks : nil
@@ -445,6 +454,7 @@ package struct Node: ~Copyable, Sendable {
         case .readUnlearned: self.readUnlearned()
         case .reconcileAll: self.reconcileAll()
         case .watermarkRetry: self.retryWatermarkRequests()
+        case .exclusionCheck: self.updateExclusion()
         case .entryExpiry(let entry): self.deleteIfBindingEnded(entry)
         case .livenessCheck: self.checkLiveness()
         case .keyScanRetry(let id):

@@ -28,8 +28,7 @@ package enum NodeEvent: Equatable, Sendable {
     case directoryStalled(Bool)
     /// The external store is nearly full, or no longer is (D5).
     case storeNearlyFull(Bool)
-    /// A peer has refused this host's connection, because this host was removed from the cluster (V7).
-    case rejectedAsRemoved(by: HostName)
+    indirect case handshake(HandshakeEvent)
     /// This host's advertised address has changed.
     case addressChanged(String)
     /// This host's labels have changed.

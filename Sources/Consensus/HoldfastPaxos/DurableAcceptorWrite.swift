@@ -28,6 +28,8 @@ package enum DurableAcceptorWrite: Hashable, Sendable {
     ///
     /// It replaces any earlier such record.
     case nonVotingWrites(PreVotingCommitRange)
+    /// Replaces the members that have yet to check this disk (D4).
+    case uncheckedPeers(UncheckedPeers)
     /// Records the boot and VM generation of the machine whose agent has opened this data directory
     /// (M4).
     case vmGeneration(VMGeneration)
@@ -79,6 +81,7 @@ package struct DurableAcceptorState: Hashable, Sendable {
     package var peerWatermarks: [AcceptorID: UInt64] = [:]
     package var amnesia: Amnesia?
     package var nonVotingWrites: PreVotingCommitRange?
+    package var uncheckedPeers: UncheckedPeers?
     package var vmGeneration: VMGeneration?
     package var isCloned = false
     package var storeWatermark: StoreWatermark?
@@ -127,6 +130,7 @@ package struct DurableAcceptorState: Hashable, Sendable {
             self.peerWatermarks[acceptor] = max(self.peerWatermarks[acceptor] ?? 0, commitNumber)
         case .amnesia(let amnesia): self.amnesia = amnesia
         case .nonVotingWrites(let nonVoting): self.nonVotingWrites = nonVoting
+        case .uncheckedPeers(let peers): self.uncheckedPeers = peers
         case .vmGeneration(let generation): self.vmGeneration = generation
         case .cloned: self.isCloned = true
         case .storeWatermark(let watermark): self.storeWatermark = watermark

@@ -147,6 +147,7 @@ package final class AcceptorStore {
             guard !self.isAdopting else { return state }
             state.amnesia = metadata.amnesia
             state.nonVotingWrites = metadata.nonVotingWrites
+            state.uncheckedPeers = metadata.uncheckedPeers
             state.vmGeneration = metadata.vmGeneration
             state.isCloned = metadata.isCopy
             if self.file.hasLostCommits || self.file.watermarkNumber > self.commitNumber {
@@ -217,6 +218,8 @@ package final class AcceptorStore {
                     try MetadataTable.save(.amnesia, amnesia.bytes, with: self.saveMetadata)
                 case .nonVotingWrites(let unvoted):
                     try MetadataTable.save(.unvoted, unvoted.bytes, with: self.saveMetadata)
+                case .uncheckedPeers(let peers):
+                    try MetadataTable.save(.unchecked, peers.bytes, with: self.saveMetadata)
                 case .vmGeneration(let machine):
                     try MetadataTable.save(.machine, machine.bytes, with: self.saveMetadata)
                 case .cloned: try MetadataTable.save(.copy, [], with: self.saveMetadata)

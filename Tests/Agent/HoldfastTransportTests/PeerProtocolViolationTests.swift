@@ -79,8 +79,8 @@ extension TransportTests {
                 testDescription:
                     "a known host with an unexpected data directory",
                 bytes: PeerWireBytes.hello("b", to: "a", directory: 8),
-                closeReason: .helloRejected(.removed),
-                replyStatus: 5),
+                closeReason: .helloRejected(.unknownSender),
+                replyStatus: 3),
             Violation(
                 testDescription: "a peer with this host's name",
                 bytes: PeerWireBytes.hello("a", to: "a"),

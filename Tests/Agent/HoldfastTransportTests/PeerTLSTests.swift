@@ -23,8 +23,15 @@ extension TransportTests {
                     && b.recorder.events.contains(.helloRejected(.wrongKey, by: "a"))
             }
             #expect(!a.recorder.events.contains(.up("b")))
-            // The impostor never receives a hello, so it does not learn which host dialed it.
             #expect(b.recorder.rejections.isEmpty)
+            // M21: a host in a cluster asks for that of the impostor, which cannot accept the probe.
+            a.recorder.cluster.withLock { $0 = [1] }
+            b.recorder.cluster.withLock { $0 = [2] }
+            try await eventually("each end knows the other's cluster") {
+                a.recorder.events.contains(.cluster([2], of: "b"))
+                    && b.recorder.events.contains(.cluster([1], of: "a"))
+            }
+            #expect(!a.recorder.events.contains(.up("b")))
             try await a.stop()
             try await b.stop()
         }

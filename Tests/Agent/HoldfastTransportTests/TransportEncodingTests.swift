@@ -16,6 +16,10 @@ struct TransportEncodingTests {
         var rerouted = plain
         rerouted.fallback = .init(
             failed: try PeerAddress("b:7411"), used: try PeerAddress("10.0.0.2:7411"))
+        var probe = plain
+        (probe.isProbe, probe.cluster) = (true, [6, 7])
+        var refusal = PeerHelloReply(.unknownSender)
+        refusal.cluster = [8]
         let replies = [
             PeerHelloReply(.accepted, key: Identifier128(high: 4, low: 5)),
             PeerHelloReply(.accepted), PeerHelloReply(.removed),
@@ -23,16 +27,22 @@ struct TransportEncodingTests {
         func extended(_ bytes: [UInt8]) -> [UInt8] {
             ChecksumTrailer.append(to: bytes.dropLast(4) + LaterFields.ignorable)
         }
-        for hello in [plain, rerouted] {
+        for hello in [plain, rerouted, probe] {
             #expect(try PeerHello(reading: extended(hello.bytes)) == hello)
         }
-        for reply in replies { #expect(PeerHelloReply(reading: extended(reply.bytes)) == reply) }
+        for reply in replies + [refusal] {
+            #expect(PeerHelloReply(reading: extended(reply.bytes)) == reply)
+        }
         var stream = ByteBuffer()
         stream.writeInitialFrame([1, 2])
         stream.writeFrame([3, 4])
-        let frames = [plain.bytes, rerouted.bytes] + replies.map(\.bytes) + [Array(buffer: stream)]
+        let frames =
+            [plain.bytes, rerouted.bytes] + replies.map(\.bytes) + [
+                Array(buffer: stream), probe.bytes, refusal.bytes,
+            ]
         let names = [
             "hello", "hello-with-fallback", "accepted-with-key", "accepted", "removed", "framing",
+            "probe", "refusal-with-cluster",
         ]
         try GoldenBytes.check(
             "handshake", version: PeerHello.version, lines: zip(names, frames).map(GoldenBytes.line)

@@ -611,6 +611,24 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case p9LaunchIsClaimedJob
     /// A voter keeps a proposal that no majority has accepted.
     case p21ProposalIsSettled
+    /// A voter asks only the other voters to check its disk.
+    case d4NonVotersAreAsked
+    /// Later commits mask a rollback from a member that returns late.
+    case d4LatePeerChecksDisk
+    /// A restart forgets which members have yet to check the disk.
+    case d4UncheckedPeersArePersisted
+    /// A host that is out of date refuses a newer data directory as removed.
+    case m20UnknownIsNotRemoved
+    /// A host continues although a member proves that it was removed or cloned.
+    case m20RefusedHostStops
+    /// A host that a second cluster refuses does not report it.
+    case m21DialerReports
+    /// A host that refuses a member of a second cluster does not report it.
+    case m21RefuserReports
+    /// A restored cluster starts its jobs at once.
+    case r13RestoreStartsNothing
+    /// A released cluster catches up on the ticks of its hold.
+    case r13HeldTicksAreUnknown
     /// A host launches a claimed job even if the job's placement now excludes that host.
     case c6PlacementIsRechecked
 

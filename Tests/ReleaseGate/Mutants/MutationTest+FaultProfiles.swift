@@ -112,6 +112,16 @@ extension MutationTest {
             .partitions, .c1HolderIsClosed, violates: [.mutualExclusion, .noExecutionAfterClose]),
         Self.randomized(.partitions, .c2UnknownHoldingIsFreed, violates: [.liveness]),
         Self.randomized(.partitions, .c2RecordsAreScanned, violates: [.liveness]),
+        Self.randomized(.twins, .d4NonVotersAreAsked, violates: [.rollbackIsDetected]),
+        Self.randomized(.twins, .d4LatePeerChecksDisk, violates: [.rollbackIsDetected]),
+        Self.randomized(.twins, .d4UncheckedPeersArePersisted, violates: [.rollbackIsDetected]),
+        Self.randomized(
+            .twins, .m20UnknownIsNotRemoved, violates: [.newestCopyIsKept, .secondSideIsReported]),
+        Self.randomized(.twins, .m20RefusedHostStops, violates: [.secondSideIsReported]),
+        Self.randomized(.twins, .m21DialerReports, violates: [.secondSideIsReported]),
+        Self.randomized(.twins, .m21RefuserReports, violates: [.secondSideIsReported]),
+        Self.randomized(.recovery, .r13RestoreStartsNothing, violates: [.restoreStartsNothing]),
+        Self.randomized(.recovery, .r13HeldTicksAreUnknown, violates: [.restoreStartsNothing]),
         Self.randomized(.entries, .p21ProposalIsSettled, violates: [.unknownOutcomeEnds]),
         Self.randomized(.partitions, .p9LaunchIsClaimedJob, violates: [.launchIsClaimedJob]),
     ]

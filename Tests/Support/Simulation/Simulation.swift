@@ -62,6 +62,8 @@ package struct Simulation: Sendable {
     var cutUntil: [VirtualTime]
     /// For each directed link, whether a cut buffers messages instead of dropping them.
     var isBuffering: [Bool]
+    /// The connections, or `nil` if every message is delivered without a handshake.
+    var connections: SimulatedConnections?
     var distance = DistanceState()
     var wrongClock = WrongClockState()
     var drains = DrainState()
@@ -124,6 +126,7 @@ package struct Simulation: Sendable {
         self.isBuffering = self.cutUntil.map { _ in false }
         self.workload = QueueWorkload(settings)
         self.resource = SimulatedResource(checksTokens: settings.checksTokens)
+        if settings.hasAccident { self.connections = SimulatedConnections() }
         if settings.hasTwoReleases { self.laterRelease = LaterRelease(settings) }
         for index in 0..<settings.hostCount { self.addHost(index) }
         self.queue.add(.tick, at: .zero + Self.tickInterval)
@@ -177,6 +180,10 @@ package struct Simulation: Sendable {
 
     /// Runs the complete simulation: the fault phase, the fault-free phase, and the final checks.
     package mutating func runToEnd() {
+        guard !self.settings.hasAccident else {
+            self.runAccident()
+            return self.logFinalState()
+        }
         self.run(for: self.settings.faultPhase)
         if self.violation == nil {
             self.endFaults()
@@ -276,7 +283,9 @@ package struct Simulation: Sendable {
             self.handle(event, host, incarnation)
         case .poisonTaskCrashes(let host, let name): self.crashFromPoisonTask(host, name)
         case .guardPollsClock(let host, let timerID): self.pollVMClock(host, timerID)
-        case .tick: self.tick()
+        case .tick:
+            self.dialMembers()
+            self.tick()
         case .clientRequest: self.sendRandomRequest()
         }
     }

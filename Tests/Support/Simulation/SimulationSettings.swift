@@ -58,6 +58,8 @@ package struct SimulationSettings: Sendable {
     package var hasDrains = false
     /// Whether all jobs are services of one pool, which drains, moves and balances compete for.
     package var hasPools = false
+    /// Whether an accident gives the cluster a second side, instead of the usual workload and checks.
+    package var hasAccident = false
     /// Whether clients deploy, roll back and restart an application.
     package var hasDeployments = false
     /// Whether jobs have floating addresses, on links that fail.

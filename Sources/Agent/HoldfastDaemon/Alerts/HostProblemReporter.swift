@@ -62,9 +62,11 @@ final class HostProblemReporter {
     }
 
     private func report() {
-        let (status, problems) = (
-            self.node.cache.health.status, self.cluster.hostDiagnosis.alertProblems
-        )
+        let status = self.node.cache.health.status
+        // An earlier release could not read a report of this kind.
+        let problems = self.cluster.hostDiagnosis.alertProblems.filter {
+            $0.kind != .splitBrain || self.node.cache.host(earlierThan: "1.0.0-rc3") == nil
+        }
         guard self.isEnabled, problems.map(\.kind) != self.stored?.map(\.kind) else { return }
         guard !status.isDiskStalled else { return self.forward(problems) }
         guard status.quorum.isAvailable else { return }

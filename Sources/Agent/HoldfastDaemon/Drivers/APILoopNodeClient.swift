@@ -273,9 +273,17 @@ package final class APILoopNodeClient {
         diagnosis.hasLostAllServers = self.cache.hasLostAllServers
         diagnosis.rolledBackHosts = health.amnesicHosts
         diagnosis.foreignHosts = health.foreignHosts
+        diagnosis.separateHosts = health.separateHosts
+        diagnosis.hostsSeeingClone = health.hostsSeeingClone
+        diagnosis.clonedHosts = health.clonedHosts
+        diagnosis.isOnHold = health.isOnHold
+        diagnosis.wasDeclaredLost = health.wasDeclaredLost
         diagnosis.returnedHosts = (self.cache.configuration?.origin?.lost ?? []).filter { lost in
-            self.cache.members.contains { $0.host == lost.host && $0.acceptor == lost.acceptor }
-                && self.addresses?.isConnected(lost.host) == true
+            health.retiredHosts.contains(lost.host)
+                || self.cache.members.contains {
+                    $0.host == lost.host && $0.acceptor == lost.acceptor
+                }
+                    && self.addresses?.isConnected(lost.host) == true
         }.map(\.host)
         diagnosis.hostsRefusingKey = health.hostsRefusingKey.filter(self.cache.hosts.contains)
         diagnosis.unreadableRecords = self.cache.unreadable

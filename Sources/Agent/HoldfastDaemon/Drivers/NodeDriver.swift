@@ -47,8 +47,6 @@ package final class NodeDriver {
     /// The version of the configuration whose standing peers the network has.
     private var standingVersion: UInt64?
     private var acceptorIDs: [HostName: AcceptorID] = [:]
-    /// The hosts whose removal is known to be chosen.
-    private var removedHosts: Set<HostName> = []
     /// The reply callbacks of pending requests from unauthenticated peers, by request ID.
     private var joinReplies: [UInt64: ([UInt8]) -> Void] = [:]
     private var lastJoinRequestID: UInt64 = 0
@@ -188,14 +186,7 @@ package final class NodeDriver {
     private func updatePeers() {
         self.standingVersion = self.node.configurationVersion
         self.network?.standingPeers = self.node.standingPeers
-        self.network?.set(peers: self.members.map(PeerInfo.init), removed: self.removedHosts)
-    }
-
-    private func record(_ record: HostRecord, of host: HostName) {
-        let hasChanged =
-            record.isMember
-            ? self.removedHosts.remove(host) != nil : self.removedHosts.insert(host).inserted
-        if hasChanged { self.updatePeers() }
+        self.network?.set(peers: self.members.map(PeerInfo.init))
     }
 
     /// Forwards the request of an unauthenticated peer to the API loop.
@@ -333,10 +324,7 @@ package final class NodeDriver {
         vitals.keysKnownToPeers = self.network?.keysKnownToPeers ?? [:]
         vitals.hostsRefusingKey = self.peerEvents?.hostsRejectingKey.sorted() ?? []
         vitals.stuckKeys = self.stuckKeys
-        if self.peerEvents?.isRemoved == true, !vitals.awaitsSuccessor {
-            vitals.isRejectedByPeers = true
-        }
-        // A peer that rejects this host is alive, although the node never sees the rejection (R1).
+        // A peer that rejects this host is alive, although no message arrives from it (R1).
         if case .recovery = detail, let alive = self.peerEvents?.rejectingHosts.first {
             vitals.refusal = .hostIsAlive(alive)
         }
@@ -409,9 +397,7 @@ package final class NodeDriver {
         case .respond(let id, let response): self.notify(.response(id, response))
         case .watchProcess(let process): self.notify(.watchProcess(process))
         case .membersChanged(let members): self.updateMembers(members)
-        case .learned(let update):
-            if case .host(let host, _, let now) = update { self.record(now.record, of: host) }
-            self.notify(.learned(update))
+        case .learned(let update): self.notify(.learned(update))
         case .evicted(let registers): self.notify(.collected(registers))
         case .missedChanges: self.notify(.missedChanges)
         case .calendarChanged(let key, let calendar): self.notify(.scheduled(key, calendar))

@@ -1,5 +1,6 @@
 package import HoldfastAddresses
 import HoldfastCore
+import HoldfastNode
 import HoldfastTransport
 package import HoldfastTrust
 import Logging
@@ -28,13 +29,13 @@ final class PeerEventHandler: PeerNetworkDelegate {
     private let deliver: ([UInt8], HostName) -> Void
     /// Called with a peer whose connection has closed.
     var onDown: ((HostName) -> Void)?
-    /// Called each time that a peer rejects this host as removed.
-    var onRemoval: ((HostName) -> Void)?
+    /// The driver of the node, which judges the handshakes.
+    weak var driver: NodeDriver?
+    /// Called at the end of each handshake, possibly within a step of the node.
+    var onHandshake: ((HandshakeEvent) -> Void)?
     /// Called with the request of an unauthenticated host and a callback that sends the response.
     var onUnauthenticatedRequest:
         ((UnauthenticatedPeerRequest, @escaping ([UInt8]) -> Void) -> Void)?
-    /// Whether a peer has reported that this host was removed from the cluster.
-    private(set) var isRemoved = false
     /// The peers that expect a key that this host cannot prove (M17).
     private(set) var hostsRejectingKey: Set<HostName> = []
     /// The reason for which each peer rejects this host.
@@ -67,7 +68,7 @@ final class PeerEventHandler: PeerNetworkDelegate {
         self.lastRejections[host] = nil
         self.hostsUnawareOfThisHost.remove(host)
         self.hostsRejectingKey.remove(host)
-        self.isRemoved = false
+        self.onHandshake?(.accepted(by: host))
         self.logger.info("connected", metadata: ["host": "\(host)"])
     }
 
@@ -98,15 +99,42 @@ final class PeerEventHandler: PeerNetworkDelegate {
             UnauthenticatedPeerRequest(bytes: request, address: address, key: key), completion)
     }
 
-    func helloWasRejected(_ status: PeerHelloStatus, by host: HostName) {
+    func describeCluster() -> [UInt8]? { self.driver?.node.clusterSummary?.bytes }
+
+    func hasRetired(_ directory: Identifier128, of host: HostName) -> Bool {
+        self.driver?.node.hasRetired(directory, of: host) == true
+    }
+
+    func didRejectHello(_ status: PeerHelloStatus, of host: HostName, cluster: [UInt8]) -> [UInt8]?
+    {
+        guard let refusal = Self.refusal(status),
+            case .present(let dialer) = Stored<ClusterSummary>(cluster),
+            let local = self.driver?.node.clusterSummary(for: dialer)
+        else { return nil }
+        self.onHandshake?(.refusedDialer(refusal, host, dialer))
+        return local.bytes
+    }
+
+    private static func refusal(_ status: PeerHelloStatus) -> HandshakeEvent.Refusal? {
+        switch status {
+        case .removed: .removed
+        case .nameTaken: .nameInUse
+        case .unknownSender, .unexpectedKey: .unknown
+        case .accepted, .wrongVersion, .wrongReceiver, .wrongKey, .connectedToSelf: nil
+        }
+    }
+
+    func helloWasRejected(_ status: PeerHelloStatus, by host: HostName, cluster: [UInt8]?) {
+        if let refusal = Self.refusal(status) {
+            // A description that this release cannot read proves nothing.
+            var remote: ClusterSummary?
+            if case .present(let summary) = Stored<ClusterSummary>(cluster) { remote = summary }
+            self.onHandshake?(.refused(refusal, by: host, remote))
+        }
         if ![.unexpectedKey, .wrongReceiver, .connectedToSelf].contains(status) {
             self.lastRejections[host] = .now()
         }
         if status == .unknownSender, self.hostsUnawareOfThisHost.insert(host).inserted { return }
-        if status == .removed {
-            self.isRemoved = true
-            self.onRemoval?(host)
-        }
         if status == .wrongKey { self.hostsRejectingKey.insert(host) }
         let text = Self.rejectionReason(status, about: host)
         guard self.rejectionReasons[host] != text else { return }

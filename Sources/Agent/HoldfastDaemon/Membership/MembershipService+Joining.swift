@@ -612,6 +612,32 @@ extension MembershipService {
 
     // MARK: Peer discovery
 
+    /// Calls `body`, with any warning, unless a discovered address answers as a member of a cluster (M21).
+    func checkDiscoveredHosts(
+        _ onFailure: @escaping (APIFailure) -> Void, _ body: @escaping (String?) -> Void
+    ) {
+        guard let discovery = self.hostInfo.discovery, self.cache.configuration == nil else {
+            return body(nil)
+        }
+        discovery.find(on: self.node.loop).assumeIsolated().whenComplete { result in
+            if case .failure(let failure as PeerDiscovery.Failure) = result {
+                return body("cannot check whether the cluster already exists: \(failure.why)")
+            }
+            self.context.findOtherClusters(at: (try? result.get()) ?? []) { found in
+                guard let address = found.first else { return body(nil) }
+                onFailure(
+                    APIFailure(
+                        status: 409, summary: "cannot create a cluster",
+                        why: "the discovered address \(address) answers as a member of a cluster",
+                        next:
+                            "nothing was changed. To add this host to that cluster, run 'holdfast invite' "
+                            + "there and 'holdfast join' here, with '--in-place-of \(shell: self.hostInfo.host)' if "
+                            + "it was rebuilt. For a separate cluster, change 'discover' in the host configuration",
+                        exit: .configuration))
+            }
+        }
+    }
+
     /// Runs the configured peer discovery every 10 seconds while there is no quorum, because all
     /// addresses may have changed.
     func startPeerDiscovery() {

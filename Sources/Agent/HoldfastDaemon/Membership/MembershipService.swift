@@ -54,7 +54,10 @@ final class MembershipService {
     ) {
         self.context.checkStore(for: name) { result in
             switch result {
-            case .success(let warning): self.createCluster(name, warning: warning, completion)
+            case .success(let warning):
+                self.checkDiscoveredHosts({ completion(.failure($0)) }) {
+                    self.createCluster(name, warning: warning ?? $0, completion)
+                }
             case .failure(let failure): completion(.failure(failure))
             }
         }

@@ -35,6 +35,22 @@ final class RecoveryService {
         without hosts: [HostName], above: Token?,
         _ completion: @escaping ReplyHandler<RecoveryPreviewDocument>
     ) {
+        self.checkHold(without: hosts, { completion(.failure($0)) }) { _, _ in
+            var document = RecoveryPreviewDocument(
+                cluster: self.cache.configuration?.name ?? "", lost: [],
+                survivors: self.cache.hosts.map(\.text), wait: self.releaseDelay.inSeconds,
+                clock: Timestamp.format(self.cache.health.at.wall), holds: [])
+            document.isRelease = true
+            completion(.success(document))
+        } recover: {
+            self.previewLoss(of: hosts, above: above, completion)
+        }
+    }
+
+    private func previewLoss(
+        of hosts: [HostName], above: Token?,
+        _ completion: @escaping ReplyHandler<RecoveryPreviewDocument>
+    ) {
         self.checkLostHosts(hosts) {
             if let refusal = self.cache.health.refusal {
                 return completion(.failure(self.failure(refusal, Self.recoverFailureSummary)))
@@ -98,16 +114,27 @@ final class RecoveryService {
         without hosts: [HostName], cluster: String, above: Token?,
         _ completion: @escaping ReplyHandler<MembershipDocument>
     ) {
+        if let name = self.cache.configuration?.name, name != cluster {
+            return completion(
+                .failure(
+                    APIFailure(
+                        status: 409, summary: Self.recoverFailureSummary,
+                        why: "this host is in cluster \(name), not \(cluster)",
+                        next: "check that this is the right host; nothing was changed",
+                        exit: .configuration)))
+        }
+        self.checkHold(without: hosts, { completion(.failure($0)) }) {
+            self.release($0, at: $1, completion)
+        } recover: {
+            self.recover(cluster, without: hosts, above: above, completion)
+        }
+    }
+
+    private func recover(
+        _ cluster: String, without hosts: [HostName], above: Token?,
+        _ completion: @escaping ReplyHandler<MembershipDocument>
+    ) {
         self.checkLostHosts(hosts) {
-            if let name = self.cache.configuration?.name, name != cluster {
-                return completion(
-                    .failure(
-                        APIFailure(
-                            status: 409, summary: Self.recoverFailureSummary,
-                            why: "this host is in cluster \(name), not \(cluster)",
-                            next: "check that this is the right host; nothing was changed",
-                            exit: .configuration)))
-            }
             if let refusal = self.cache.health.refusal {
                 return completion(.failure(self.failure(refusal, Self.recoverFailureSummary)))
             }
@@ -360,23 +387,23 @@ final class RecoveryService {
                 }
                 let engine = EngineAdvice(status)?.document.name
                 var document = self.context.membership(
-                    "Cluster \(name) is running\(engine.map { " on \($0)" } ?? ""), restored from "
-                        + "\(source): 1 host, 1 voter")
+                    "Cluster \(name) is on hold\(engine.map { " on \($0)" } ?? ""), restored from "
+                        + "\(source): 1 host, 1 voter. It starts nothing until you run 'holdfast recover'"
+                )
                 document.warning = warning
                 completion(.success(document))
             }
         }
     }
 
-    /// Calls `body` once the restored cluster has a quorum, or after a timeout.
+    /// Calls `body` once a quorum of the restored cluster has confirmed its hold, or after a timeout.
     ///
     /// The new voter first waits for all leases of the old cluster to expire.
     private func whenVoting(within limit: Duration, _ body: @escaping () -> Void) {
         let end = NIODeadline.now() + TimeAmount(min(limit, Self.maxQuorumWait))
         func poll() {
             self.node.refresh {
-                let hasQuorum = self.cache.health.status.quorum.isAvailable
-                guard !hasQuorum, NIODeadline.now() < end else { return body() }
+                guard !self.cache.health.isOnHold, NIODeadline.now() < end else { return body() }
                 self.node.loop.assumeIsolated().scheduleTask(in: .milliseconds(50)) { poll() }
             }
         }

@@ -71,6 +71,14 @@ package struct HostDiagnosis {
     package var rolledBackHosts: Set<HostName> = []
     /// Former members that now run another cluster.
     package var foreignHosts: [HostName] = []
+    /// Hosts that say that they run another cluster of this name (M21).
+    package var separateHosts: [HostName] = []
+    /// The members that are connected to a copy of this host (M20).
+    package var hostsSeeingClone: [HostName] = []
+    /// Other hosts of which two copies run.
+    package var clonedHosts: [HostName] = []
+    package var wasDeclaredLost = false
+    package var isOnHold = false
     /// Hosts that a recovery declared lost but that have reconnected with their old data.
     package var returnedHosts: [HostName] = []
     /// Jobs whose recent runs were all lost with their hosts shortly after the start (C12).
@@ -142,6 +150,7 @@ package struct HostDiagnosis {
                     + Self.text($0.duration) : nil
         }
         let texts: [(String?, ClusterAlerts.Problem)] = [
+            (text(self.splitBrain ?? self.clonedHost ?? self.returnedHost), .splitBrain),
             (text(self.fullDisk) ?? self.lowDiskWarning, .diskFull),
             (text(self.stalledDisk) ?? slowWrite, .diskSlow),
             (text(self.invalidConfiguration), .invalidConfiguration),
@@ -160,6 +169,7 @@ package struct HostDiagnosis {
     private func describe(_ kind: ClusterProblemDocument.Kind) -> Description? {
         switch kind {
         case .splitBrain: self.splitBrain
+        case .hostCloned: self.clonedHost
         case .removed: self.removal
         case .noHosts: self.missingHosts
         case .lostHostRunning: self.returnedHost
@@ -171,6 +181,7 @@ package struct HostDiagnosis {
         case .storeLost: self.isRemoved ? nil : EngineAdvice(self.status)?.lostStore
         case .storeUnavailable: EngineAdvice(self.status)?.unavailableStore
         case .noQuorum: self.lostQuorum
+        case .onHold: self.restoreHold
         case .voterRolledBack: self.rolledBackVoter
         case .sequencesDamaged: self.damagedSequences
         case .agentCrashing: self.crashLoop
@@ -231,13 +242,43 @@ package struct HostDiagnosis {
     }
 
     private var splitBrain: Description? {
-        guard !self.foreignHosts.isEmpty else { return nil }
+        let hosts = Set(self.foreignHosts + self.separateHosts).sorted()
+        guard !hosts.isEmpty else { return nil }
         return (
-            "split brain: a separate cluster runs on \(Self.list(self.foreignHosts)), so every job "
+            "split brain: a separate cluster runs on \(Self.list(hosts)), so every job "
                 + "may be running twice",
-            "choose the cluster to keep. In the other cluster, run 'holdfast leave' on each host, "
-                + "and 'holdfast leave --destroy \(shell: self.clusterName)' on the last one. "
+            "compare 'holdfast hosts' and 'holdfast events' on both sides, and choose the cluster to keep. "
+                + "In the other cluster, run 'holdfast leave' on each host, "
+                + "and 'holdfast leave --destroy \(shell: self.clusterName)' on the last one, which sets its data aside. "
                 + Self.rejoinHint
+        )
+    }
+
+    private var restoreHold: Description? {
+        guard self.isOnHold, !self.isRemoved else { return nil }
+        return (
+            "\(self.clusterName) was restored and is on hold, so it starts no job, tick, task or alert",
+            "once every host of the old cluster has stopped permanently, run 'holdfast recover'. If "
+                + "this is a rehearsal, inspect the data, and end it with 'holdfast leave --destroy "
+                + "\(shell: self.clusterName)'."
+        )
+    }
+
+    private var clonedHost: Description? {
+        let hint =
+            "stop Holdfast on the machine that is the copy, and run holdfastd with --reset-data there. "
+            + "The original then continues by itself."
+        guard self.hostsSeeingClone.isEmpty else {
+            return (
+                "this host neither votes nor runs jobs, because another machine is connected to "
+                    + "\(Self.list(self.hostsSeeingClone)) as \(self.host), with a copy of its data directory",
+                hint
+            )
+        }
+        guard !self.clonedHosts.isEmpty else { return nil }
+        return (
+            "two machines run as \(Self.list(self.clonedHosts)), with copies of one data directory",
+            hint
         )
     }
 
@@ -247,14 +288,15 @@ package struct HostDiagnosis {
     private var removal: Description? {
         // Both sides of a split brain have removed each other.
         guard self.isRemoved, self.foreignHosts.isEmpty else { return nil }
-        let wasLost = self.status.configuration?.origin?.lost.contains { $0.host == self.host }
-        let caution =
-            wasLost == true
-            ? "a recovery declared this host lost, so it may hold writes that the cluster lacks. "
-                + "To keep them, " : ""
+        let leave = "run 'holdfast leave' here, which sets its data aside. " + Self.rejoinHint
+        guard self.wasDeclaredLost else {
+            return ("this host was removed from \(self.clusterName) and runs no jobs", leave)
+        }
         return (
             "this host was removed from \(self.clusterName) and runs no jobs",
-            caution + "run 'holdfast leave' here, which sets its data aside. " + Self.rejoinHint
+            "a recovery declared this host lost, so it may hold writes that the cluster lacks. If the "
+                + "recovery ran on the wrong side, stop all hosts and continue with this copy instead: see "
+                + "--adopt-data in holdfastd(8). Otherwise, " + leave
         )
     }
 
@@ -319,7 +361,8 @@ package struct HostDiagnosis {
     private var lostQuorum: Description? {
         // A long stall of the disk ends the heartbeats, which show which voters respond.
         guard let configuration = self.status.configuration, !self.status.quorum.renewsLeases,
-            !self.isRemoved, !self.status.isDiskStalled, self.refusedKey == nil
+            !self.isRemoved, !self.status.isDiskStalled, self.refusedKey == nil,
+            self.hostsSeeingClone.isEmpty
         else { return nil }
         if configuration.origin != nil, configuration.previousVoters.isEmpty,
             self.voters == [self.host], self.status.store?.problem == nil
@@ -348,6 +391,8 @@ package struct HostDiagnosis {
                 survivor.map {
                     "stop holdfastd on \(Self.list(rolledBack)), then run \(recover) on \($0). "
                         + "Start the stopped hosts again and run 'holdfast leave' on each. "
+                        + "That sets their data aside, with any changes that they have accepted since the rollback. "
+                        + "To continue with that data instead, see --adopt-data in holdfastd(8). "
                         + Self.rejoinHint
                 }
                     ?? "start every host whose data is intact, then run 'holdfast status' again. If there is none, "

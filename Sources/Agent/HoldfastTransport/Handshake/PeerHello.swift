@@ -27,6 +27,12 @@ struct PeerHello: Equatable {
     var address: PeerAddress
     /// Set if the sender could not connect to the receiver's advertised address.
     var fallback: PeerAddressFallbackReport?
+    /// The description of the sender's cluster, which the transport does not interpret.
+    var cluster: [UInt8]?
+    /// Whether the receiver lacks the expected key, so that the sender only asks for its cluster (M21).
+    ///
+    /// An earlier release rejects such a hello.
+    var isProbe = false
 
     static let magic: [UInt8] = Array("HOLDFAST".utf8)
     /// The protocol version, which both hosts must have.
@@ -34,7 +40,10 @@ struct PeerHello: Equatable {
     /// The maximum size of a hello or its reply in bytes, with room for the fields of a later release.
     static let byteLimit = 2048
 
+    fileprivate static let clusterCodec = ByteCodec<[UInt8]>.list(of: .integer(), limit: 512)
+
     private static let trailingFields: [OptionalFieldCodec<PeerHello>] = [
+        .init(1, .bool, default: false, get: { $0.isProbe }, set: { $0.isProbe = $1 }),
         .init(
             128,
             ByteCodec<PeerAddressFallbackReport> {
@@ -45,7 +54,8 @@ struct PeerHello: Equatable {
                     let used = try? PeerAddress(r.text(limit: PeerHello.byteLimit))
                 else { throw .badText }
                 return PeerAddressFallbackReport(failed: failed, used: used)
-            }, get: { $0.fallback }, set: { $0.fallback = $1 })
+            }, get: { $0.fallback }, set: { $0.fallback = $1 }),
+        .init(129, Self.clusterCodec, get: { $0.cluster }, set: { $0.cluster = $1 }),
     ]
 
     init(
@@ -138,6 +148,8 @@ struct PeerHelloReply: Equatable {
     ///
     /// Set only if the status is `accepted`.
     var key: Identifier128?
+    /// The description of the cluster of a host that refuses the hello.
+    var cluster: [UInt8]?
 
     private static let trailingFields: [OptionalFieldCodec<PeerHelloReply>] = [
         .init(
@@ -147,7 +159,8 @@ struct PeerHelloReply: Equatable {
             } read: { (r) throws(WireFormatError) in
                 try r.identifier()
             },
-            get: { $0.key }, set: { $0.key = $1 })
+            get: { $0.key }, set: { $0.key = $1 }),
+        .init(129, PeerHello.clusterCodec, get: { $0.cluster }, set: { $0.cluster = $1 }),
     ]
 
     init(_ status: PeerHelloStatus, key: Identifier128? = nil) {

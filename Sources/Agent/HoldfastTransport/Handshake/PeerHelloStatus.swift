@@ -6,7 +6,7 @@ package enum PeerHelloStatus: UInt8, Hashable, Sendable, CaseIterable, CustomStr
     case wrongVersion = 1
     /// The hello was addressed to a host with a different name.
     case wrongReceiver = 2
-    /// The receiver has no peer with the sender's name.
+    /// The receiver knows nothing of the sender's data directory.
     case unknownSender = 3
     /// Another running process is already connected under the sender's host name (S12).
     case nameTaken = 4

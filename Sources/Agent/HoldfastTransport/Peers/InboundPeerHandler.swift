@@ -170,7 +170,7 @@ final class InboundPeerHandler: ChannelInboundHandler {
     private func handleHello(
         _ frame: [UInt8], key: TLSPeerPublicKey, context: ChannelHandlerContext
     ) {
-        let reply: PeerHelloReply
+        var reply: PeerHelloReply
         guard frame.count <= PeerHello.byteLimit else {
             return self.reject(.missingHello, context: context)
         }
@@ -188,6 +188,8 @@ final class InboundPeerHandler: ChannelInboundHandler {
                 }
                 self.sender = hello.sender
                 self.phase = .receiving(from: hello.sender)
+            } else {
+                reply.cluster = self.network.describeCluster(rejecting: hello, as: status)
             }
         } catch {
             switch error {

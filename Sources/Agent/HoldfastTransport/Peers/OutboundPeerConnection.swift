@@ -41,6 +41,8 @@ final class OutboundPeerConnection {
     private(set) var addresses: AddressCandidates
     /// The address of the current connection attempt, until the peer is authenticated there.
     private var unverifiedAddress: PeerAddress?
+    /// Whether the remote end of the current attempt has the wrong key, so that no reply can open the link.
+    private(set) var isProbing = false
     /// The address of the current connection or connection attempt.
     private(set) var address: PeerAddress?
     private let loop: any EventLoop
@@ -369,21 +371,27 @@ final class OutboundPeerConnection {
 
 /// Callbacks from the connection's channel handler.
 extension OutboundPeerConnection {
-    /// Verifies the peer's key after the TLS handshake, and sends the hello if the key matches.
+    /// Verifies the peer's key after the TLS handshake, and sends the hello.
+    ///
+    /// An unknown agent gets only a probe.
     ///
     /// - Returns: Whether to keep the connection open.
     func didCompleteHandshake(with key: TLSPeerPublicKey?, attempt: UInt64) -> Bool {
         guard attempt == self.attempt, case .awaitingHelloReply(let channel, _) = self.phase,
             let network = self.network, let address = self.address
         else { return false }
-        guard let key, network.key(of: self.host).map(key.authenticates) == true else {
-            network.link(self, didReceiveUnexpectedKey: key, at: address)
-            return false
-        }
-        self.unverifiedAddress = nil
-        guard self.addresses.recordVerified(address) else { return false }
         var hello = network.makeHello(to: self.host)
-        hello.fallback = self.addresses.fallback(to: address)
+        self.isProbing = key.flatMap { network.key(of: self.host).map($0.authenticates) } != true
+        if self.isProbing {
+            guard network.link(self, didReceiveUnexpectedKey: key, at: address),
+                hello.cluster != nil
+            else { return false }
+            hello.isProbe = true
+        } else {
+            self.unverifiedAddress = nil
+            guard self.addresses.recordVerified(address) else { return false }
+            hello.fallback = self.addresses.fallback(to: address)
+        }
         var buffer = ByteBuffer()
         buffer.writeInitialFrame(hello.bytes)
         channel.writeAndFlush(buffer, promise: nil)
@@ -398,8 +406,15 @@ extension OutboundPeerConnection {
             case .awaitingHelloReply(let channel, let deadline) = self.phase
         else { return false }
         deadline.cancel()
+        guard !self.isProbing else {
+            // Nothing that an unknown agent says about this host counts.
+            if let cluster = reply.cluster {
+                self.network?.linkWasRejected(.unexpectedKey, by: self.host, cluster: cluster)
+            }
+            return false
+        }
         guard reply.status == .accepted else {
-            self.network?.linkWasRejected(reply.status, by: self.host)
+            self.network?.linkWasRejected(reply.status, by: self.host, cluster: reply.cluster)
             return false
         }
         self.phase = .up(channel, since: .now())

@@ -47,7 +47,7 @@ final class OutboundPeerHandler: ChannelInboundHandler {
         if case .handshakeCompleted? = event as? TLSUserEvent {
             let key = context.pipeline.syncOperations.peerKey
             if self.link.didCompleteHandshake(with: key, attempt: self.attempt) {
-                self.gate.open()
+                if !self.link.isProbing { self.gate.open() }
             } else {
                 context.close(promise: nil)
             }

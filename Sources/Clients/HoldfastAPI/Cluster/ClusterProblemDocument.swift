@@ -4,8 +4,10 @@ package struct ClusterProblemDocument: Codable, Hashable, Sendable {
     ///
     /// The cases are ordered from most to least urgent.
     package enum Kind: String, Codable, Hashable, Sendable, CaseIterable {
-        /// A recovery was run on both sides of a partition, so every job may be running twice.
+        /// A second cluster of this name runs, so every job may be running twice.
         case splitBrain = "split-brain"
+        /// Two machines run with copies of one data directory.
+        case hostCloned = "host-cloned"
         /// This host is no longer a member.
         case removed
         /// Every host that could run jobs has been removed.
@@ -28,6 +30,8 @@ package struct ClusterProblemDocument: Codable, Hashable, Sendable {
         case storeUnavailable = "store-unavailable"
         /// A majority of the voters is unreachable or rolled back.
         case noQuorum = "no-quorum"
+        /// The cluster was restored, and starts nothing until it is released.
+        case onHold = "on-hold"
         /// A voter's data directory has lost writes.
         case voterRolledBack = "voter-rolled-back"
         /// This host's sequence database is damaged, or a write to it has failed.

@@ -117,6 +117,8 @@ package struct RecoveryPreviewDocument: Codable, Hashable, Sendable {
     package var clock: String
     /// The records that the recovery would put on hold, based on this host's data.
     package var holds: [RecoveryHoldDocument]
+    /// Whether the request only releases a restored cluster from its hold, and loses nothing.
+    package var isRelease: Bool?
 
     package init(
         cluster: String, lost: [Host], survivors: [String], wait: Double, clock: String,
@@ -134,6 +136,7 @@ package struct RecoveryPreviewDocument: Codable, Hashable, Sendable {
         case cluster, lost
         case survivors = "survivors"
         case wait, source, clock, holds
+        case isRelease = "is_release"
     }
 }
 

@@ -82,7 +82,8 @@ struct AlertController: Controller {
         var requests = exchange(&self.sentMessages, with: []).flatMap {
             self.markSent($0, cache, at: now)
         }
-        if exchange(&self.isRoundDue, with: false) {
+        // R13: alerts about the hold would be sent only after it.
+        if exchange(&self.isRoundDue, with: false), !cache.health.isOnHold {
             // `observe` is not told about the keys that were evicted from the cache.
             for key in self.keysWithHooks.all where cache.keys[key] == nil {
                 self.keysWithHooks.remove(key)

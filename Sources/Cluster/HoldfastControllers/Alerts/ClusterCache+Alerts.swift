@@ -7,6 +7,7 @@ package import HoldfastRecords
 extension ClusterCache {
     /// Returns the reason that is given for work that no available host can do.
     package func noHostReason(_ placement: Placement) -> String {
+        if self.health.isOnHold { return "the restored cluster is on hold; see 'holdfast status'" }
         let drained = self.servers {
             $0.isOpen && $1?.isDrained(at: self.health.clusterTime) == true
         }
@@ -105,9 +106,10 @@ extension ClusterCache {
     package func hasHost(for placement: Placement, among accepting: [PlacementOrder.Candidate])
         -> Bool
     {
-        self.candidates(for: placement, among: accepting).contains {
-            PlacementOrder.isEligible($0, placement)
-        }
+        !self.health.isOnHold
+            && self.candidates(for: placement, among: accepting).contains {
+                PlacementOrder.isEligible($0, placement)
+            }
     }
 
     /// Returns whether a tick has been due for longer than `limit` without any host deciding it.

@@ -18,11 +18,13 @@ enum DiskRollbackCheckState: Equatable, Sendable {
     case voting
     case amnesic(Amnesia)
 
-    /// The progress of asking all other voters for their watermarks of the local disk.
+    /// The progress of asking the other members for their watermarks of the local disk.
     struct WatermarkQuery: Equatable, Sendable {
         let attempt: UInt64
+        /// The monotonic time until which a sole voter waits for the other members.
+        let deadlineNanoseconds: Int64
         var responded: Set<HostName> = []
-        /// The number of request rounds that were sent to the voters that have not responded.
+        /// The number of request rounds that were sent to the members that have not responded.
         var rounds = 0
     }
 }

@@ -14,6 +14,9 @@ package import HoldfastPaxos
 /// are not reported to peers, and each batch stores the commit number that the disk had before them
 /// (`PreVotingCommitRange`). The disk is credited with only that number until the agent writes as a
 /// voter.
+///
+/// Later commits must not mask them from a member that is down at startup either. That member is told no
+/// higher number until its first message, whose watermark is compared with the same limit (`UncheckedPeers`).
 struct DiskRollbackDetector: Sendable {
     /// The initial delay between watermark requests.
     ///
@@ -37,6 +40,10 @@ struct DiskRollbackDetector: Sendable {
     /// Commits up to this number are not reported to peers.
     private var lastNonVotingWrite: UInt64
     private var peers: PeerCommitWatermarks
+    /// The highest commit number that each member can have seen, until its watermark has been compared.
+    private var uncheckedLimits: [HostName: UInt64] = [:]
+    /// The limits that have ended, each with the last commit that still stores it.
+    private var endedLimits: [HostName: (limit: UInt64, lastCommit: UInt64)] = [:]
     /// The data directory that last sent a watermark request under each host name.
     ///
     /// Both a replaced directory and its replacement may send one.
@@ -49,6 +56,10 @@ struct DiskRollbackDetector: Sendable {
         self.readiness = durable.amnesia.map { .amnesic($0) } ?? .unknown
         self.lastNonVotingWrite = durable.commitNumber
         self.peers = PeerCommitWatermarks(restoring: durable.peerWatermarks)
+        // mutant d4UncheckedPeersArePersisted: false
+        if let stored = durable.uncheckedPeers, stored.commitNumber == durable.commitNumber {
+            self.uncheckedLimits = stored.limits
+        }
     }
 
     /// Whether the local disk is verified to be complete, so that the acceptor may respond to
@@ -87,6 +98,27 @@ struct DiskRollbackDetector: Sendable {
             ? durable : self.commitNumberAtStart
     }
 
+    /// Lowers a reported commit number to the limit of a member that has not checked this disk.
+    func limit(_ commitNumber: UInt64, for host: HostName) -> UInt64 {
+        // mutant d4LatePeerChecksDisk: return commitNumber
+        if let limit = self.uncheckedLimits[host] { return min(commitNumber, limit) }
+        guard let ended = self.endedLimits[host], commitNumber <= ended.lastCommit else {
+            return commitNumber
+        }
+        return min(commitNumber, ended.limit)
+    }
+
+    /// Ends the limit of a member whose watermark has been compared, or which has left the cluster.
+    mutating func endLimit(of host: HostName, newestWrite: UInt64) {
+        guard !self.uncheckedLimits.isEmpty,
+            let limit = self.uncheckedLimits.removeValue(forKey: host)
+        else { return }
+        self.endedLimits[host] = (limit, newestWrite)
+    }
+
+    /// The members that have a limit.
+    var uncheckedPeers: [HostName] { self.uncheckedLimits.keys.sorted() }
+
     /// Returns the rollback detection metadata to store with batch `number`.
     ///
     /// The metadata contains the watermarks of the peers. Until this host votes, it also contains
@@ -95,7 +127,11 @@ struct DiskRollbackDetector: Sendable {
         forBatch number: UInt64, of voters: [ClusterConfiguration.Voter], at now: ClockReading
     ) -> [DurableAcceptorWrite] {
         // mutant d4WatermarksArePersisted: []
-        let seen = self.peers.popWrites(of: voters, at: now)
+        var seen = self.peers.popWrites(of: voters, at: now)
+        if !self.uncheckedLimits.isEmpty {
+            seen.append(
+                .uncheckedPeers(UncheckedPeers(limits: self.uncheckedLimits, commitNumber: number)))
+        }
         // mutant d4NonVotingWritesExcluded: false
         guard self.readiness != .voting else { return seen }
         self.lastNonVotingWrite = max(self.lastNonVotingWrite, number)
@@ -116,51 +152,77 @@ struct DiskRollbackDetector: Sendable {
 
     // MARK: Startup verification
 
-    /// Starts asking the other voters for their watermarks of the local disk, once the
+    /// The hosts that check the local disk, and the conditions that only the node knows.
+    struct Context {
+        let configuration: ClusterConfiguration
+        /// The members that do not vote, but may have seen the latest commits of this voter.
+        let nonVoters: [HostName]
+        /// Whether a peer is connected to another process with this data directory (S12).
+        let isNameInUse: Bool
+    }
+
+    /// Starts asking the other members for their watermarks of the local disk, once the
     /// configuration is known.
     ///
     /// A host that has just joined also asks, because its data directory may have been a member
     /// before.
     ///
     /// - Returns: Whether this host may now vote.
-    mutating func start(_ configuration: ClusterConfiguration, _ outbox: inout Outbox) -> Bool {
+    mutating func start(_ context: Context, _ outbox: inout Outbox) -> Bool {
         switch self.readiness {
         case .amnesic(let amnesia):
             self.report(amnesia, &outbox)
             return false
         case .unknown:
-            self.readiness = .verifying(
-                DiskRollbackCheckState.WatermarkQuery(attempt: outbox.nextID()))
-            return self.startVotingIfVerified(configuration, &outbox)
-                || self.requestWatermarks(configuration, &outbox)
+            let configuration = context.configuration
+            self.readiness = .verifying(Self.query(in: configuration, &outbox))
+            if configuration.engine == .builtin, configuration.voter(self.host) != nil {
+                for peer in self.checkers(context)
+                where self.uncheckedLimits.count < UncheckedPeers.limit {
+                    self.uncheckedLimits[peer] =
+                        self.uncheckedLimits[peer] ?? self.commitNumberAtStart
+                }
+            }
+            return self.startVotingIfVerified(context, &outbox)
+                || self.requestWatermarks(context, &outbox)
         case .verifying, .voting: return false
         }
     }
 
-    /// Sends a watermark request to each voter that has not responded yet.
+    private static func query(in configuration: ClusterConfiguration, _ outbox: inout Outbox)
+        -> DiskRollbackCheckState.WatermarkQuery
+    {
+        // The jobs of a restarted agent must get their next renewal in time.
+        .init(
+            attempt: outbox.nextID(),
+            deadlineNanoseconds: outbox.deadline(after: configuration.leaseDuration / 5))
+    }
+
+    private func checkers(_ context: Context) -> [HostName] {
+        context.configuration.voters.map(\.host).filter { $0 != self.host } + context.nonVoters
+    }
+
+    /// Sends a watermark request to each member that has not responded yet.
     ///
     /// - Returns: Whether this host may now vote without their responses.
-    mutating func requestWatermarks(_ configuration: ClusterConfiguration, _ outbox: inout Outbox)
-        -> Bool
-    {
+    mutating func requestWatermarks(_ context: Context, _ outbox: inout Outbox) -> Bool {
         guard case .verifying(var query) = self.readiness else { return false }
         let backoff = Self.initialBackoff * (1 << min(query.rounds, 5))
         query.rounds += 1
         self.readiness = .verifying(query)
-        guard !self.startVotingIfVerified(configuration, &outbox) else { return true }
+        guard !self.startVotingIfVerified(context, &outbox) else { return true }
         outbox.setTimer(.watermarkRetry, after: min(backoff, Self.maximumBackoff))
-        for voter in configuration.voters
-        where voter.host != self.host && !query.responded.contains(voter.host) {
-            outbox.send(.watermarkRequest(attempt: query.attempt), to: voter.host)
+        for peer in self.checkers(context) where !query.responded.contains(peer) {
+            outbox.send(.watermarkRequest(attempt: query.attempt), to: peer)
         }
         return false
     }
 
     /// Restarts the verification with the voters of a new configuration, because only they know the
     /// latest commits.
-    mutating func restart(_ outbox: inout Outbox) {
+    mutating func restart(in configuration: ClusterConfiguration, _ outbox: inout Outbox) {
         guard case .verifying = self.readiness else { return }
-        self.readiness = .verifying(DiskRollbackCheckState.WatermarkQuery(attempt: outbox.nextID()))
+        self.readiness = .verifying(Self.query(in: configuration, &outbox))
         outbox.setTimer(.watermarkRetry, after: .nanoseconds(1))
     }
 
@@ -175,37 +237,42 @@ struct DiskRollbackDetector: Sendable {
         outbox.send(.watermarkResponse(attempt: attempt), to: host)
     }
 
-    /// Records a voter's response to the watermark request.
+    /// Records a member's response to the watermark request.
     ///
     /// The watermark itself arrives in the envelope.
     ///
     /// - Returns: Whether this host may now vote.
     mutating func handleResponse(
-        _ attempt: UInt64, from host: HostName, _ configuration: ClusterConfiguration,
-        _ outbox: inout Outbox
+        _ attempt: UInt64, from host: HostName, _ context: Context, _ outbox: inout Outbox
     ) -> Bool {
-        guard case .verifying(var query) = self.readiness, query.attempt == attempt,
-            configuration.voter(host) != nil, host != self.host
-        else { return false }
+        guard case .verifying(var query) = self.readiness, query.attempt == attempt else {
+            return false
+        }
         query.responded.insert(host)
         self.readiness = .verifying(query)
-        return self.startVotingIfVerified(configuration, &outbox)
+        return self.startVotingIfVerified(context, &outbox)
     }
 
-    private mutating func startVotingIfVerified(
-        _ configuration: ClusterConfiguration, _ outbox: inout Outbox
-    ) -> Bool {
-        guard case .verifying(let query) = self.readiness else { return false }
+    private mutating func startVotingIfVerified(_ context: Context, _ outbox: inout Outbox) -> Bool
+    {
+        guard case .verifying(let query) = self.readiness, !context.isNameInUse else {
+            return false
+        }
+        let voters = context.configuration.voters
         // A non-voter may have been a voter before, so it verifies its disk too.
-        let localVote = configuration.voter(self.host) == nil ? 0 : 1
-        let responseCount = query.responded.count + localVote
-        invariant(
-            responseCount <= configuration.voters.count,
-            "D4, M16: only the current voters verify a disk")
+        let responseCount = voters.count {
+            $0.host == self.host || query.responded.contains($0.host)
+        }
+        // mutant d4NonVotersAreAsked: true
+        let haveNonVotersResponded = context.nonVoters.allSatisfy(query.responded.contains)
+        // No other voter has checked the disk of a sole voter, so it waits for a new connection.
+        let hasWaited =
+            query.rounds > Self.maximumRounds
+            && (voters.count > 1 || outbox.hasExpired(query.deadlineNanoseconds))
         guard
             // mutant d4AsksBeforeVoting: true
-            responseCount == configuration.voters.count
-                || (responseCount >= configuration.majority && query.rounds > Self.maximumRounds)
+            responseCount == voters.count && haveNonVotersResponded
+                || (responseCount >= context.configuration.majority && hasWaited)
         else { return false }
         self.readiness = .voting
         outbox.timers.cancel(.watermarkRetry)
@@ -219,9 +286,10 @@ struct DiskRollbackDetector: Sendable {
     /// - Returns: The loss to persist, or `nil` if no commit is missing or the loss is already
     ///   known.
     mutating func compare(
-        _ seen: UInt64, durable: UInt64, _ outbox: inout Outbox
+        _ seen: UInt64, of peer: HostName?, durable: UInt64, _ outbox: inout Outbox
     ) -> Amnesia? {
-        let held = self.reportedCommitNumber(durable: durable)
+        var held = self.reportedCommitNumber(durable: durable)
+        if let peer { held = self.limit(held, for: peer) }
         // mutant d4WatermarksAreCompared: false
         guard seen > held else { return nil }
         if case .amnesic = self.readiness { return nil }

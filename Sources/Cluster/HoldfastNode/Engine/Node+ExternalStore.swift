@@ -17,7 +17,8 @@ extension Node {
             isRecovering: self.isRecovering && !self.membership.isSealing,
             isCollecting: self.recovery.isCollecting,
             hasLatestRows: self.hasLatestRows,
-            isMember: self.isMember(self.localVoter) && self.admissions.removedAt == nil,
+            isMember: self.isMember(self.localVoter) && self.admissions.removedAt == nil
+                && !self.isExcluded,
             isDiskStalled: self.session.isDiskStalled,
             hasDiskFailed: self.session.hasDiskFailed(at: self.outbox.now.clocks)
                 && (!self.session.hasStrandedWork || self.hasOpenStandby),

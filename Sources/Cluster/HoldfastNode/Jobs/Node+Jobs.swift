@@ -263,7 +263,8 @@ extension Node {
             self.runs.claim(of: key) == nil, self.runs[key] == nil
         else { return }
         guard self.mayLaunch else {
-            self.outbox.setTimer(.reconcile(key), after: Runs.retryDelay)
+            // The release of a hold reconciles every key.
+            if !self.mayBeOnHold { self.outbox.setTimer(.reconcile(key), after: Runs.retryDelay) }
             return
         }
         if let deadline = self.claimShares.rivalDeadlines[key] {

@@ -89,6 +89,7 @@ extension Node {
             self.wakeDependents(of: key)
         case .entry(let entry, let before, let now):
             if entry.bucket == .tasks { self.didLearnTask(entry, now.record) }
+            if entry == RestoreHold.entry { self.readHoldIfNeeded() }
             guard now.record.hasBindings || before?.hasBindings == true else { return }
             self.untrackProcess(of: before)
             self.reconcile(entry)

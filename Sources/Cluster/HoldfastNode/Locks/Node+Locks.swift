@@ -14,7 +14,7 @@ extension Node {
     var lockView: Locks.View {
         Locks.View(
             session: self.localSessionID, guardHello: self.session.guardLink?.hello,
-            mayLaunch: self.mayLaunch,
+            mayLaunch: self.mayGrantLocks,
             drainedJobs: self.refusesLocks ? self.runs.processes : nil,
             local: self.localView)
     }

@@ -50,6 +50,9 @@ extension Node {
     /// One step can learn hundreds of hosts.
     mutating func publishMembers() {
         guard exchange(&self.membership.hasChanged, with: false) else { return }
+        for host in self.rollbackDetector.uncheckedPeers where !self.hosts.contains(host) {
+            self.rollbackDetector.endLimit(of: host, newestWrite: self.acceptor.newestWrite)
+        }
         self.write([.members(Member.bytes(of: self.members))], number: self.acceptor.nextWrite())
         self.outbox.add(.membersChanged(self.members))
     }
@@ -133,6 +136,7 @@ extension Node {
             guard options.rowCount ?? self.acceptor.count == self.acceptor.count else {
                 return self.refuse(id, .busy)
             }
+            self.storeHold(below: base)
             return self.createOnEngine(configuration, id, replacesHead: options.isFromStore)
         }
         self.clearRows()

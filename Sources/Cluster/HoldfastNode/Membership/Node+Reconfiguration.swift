@@ -29,12 +29,14 @@ extension Node {
     var mayRenewLeases: Bool {
         self.mayVote
             || self.membership.hasLeaseTimers && self.rollbackDetector.mayVote
-                && self.externalStore.allowsVoting
+                && self.externalStore.allowsVoting && !self.isExcluded
     }
 
     /// Whether the local acceptor has activated the newest configuration that this host knows.
     private var isActiveVoter: Bool {
-        guard let configuration = self.configuration, self.externalStore.allowsVoting else {
+        guard let configuration = self.configuration, self.externalStore.allowsVoting,
+            !self.isExcluded
+        else {
             return false
         }
         // mutant m4SealedIsSilent: self.acceptor.activeConfiguration.version > 0
@@ -128,7 +130,7 @@ extension Node {
         self.reconfigureExternalStore(with: configuration)
         self.reconfigureReplica()
         self.session.reconfigure(with: configuration)
-        self.rollbackDetector.restart(&self.outbox)
+        self.rollbackDetector.restart(in: configuration, &self.outbox)
         self.updateMembers()
         let isVoter = self.isListed(in: configuration.voters + configuration.previousVoters)
         for host in self.hosts where isVoter && host != self.settings.host {

@@ -100,6 +100,10 @@ struct VoterChangeTracker: Sendable {
         self.amnesic[host] = directory
     }
 
+    mutating func clearAmnesia(_ directory: AcceptorID, of host: HostName) {
+        if self.amnesic[host] == directory { self.amnesic[host] = nil }
+    }
+
     func isAmnesic(_ voter: ClusterConfiguration.Voter) -> Bool {
         self.amnesic[voter.host] == voter.acceptor
     }

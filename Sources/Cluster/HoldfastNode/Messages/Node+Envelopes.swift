@@ -14,6 +14,8 @@ extension Node {
                 to: host, expectsResponse: queue.expectsResponse, at: now.clocks)
             for var envelope in queue.envelopes {
                 envelope.timing = timing
+                envelope.commitNumber = self.rollbackDetector.limit(
+                    envelope.commitNumber, for: host)
                 envelope.receiverWatermark =
                     envelope.receiver.map { self.rollbackDetector.watermark(of: $0) } ?? 0
                 envelope.store = self.externalStore.report(at: now.clocks)

@@ -62,7 +62,10 @@ extension Node {
         // this one.
         let isForLocalDirectory = envelope.receiver.map { $0 == self.membership.acceptor } ?? true
         let watermark = isForLocalDirectory ? envelope.receiverWatermark : 0
-        self.checkForRollback(watermark)
+        self.checkForRollback(watermark, of: host)
+        if envelope.receiver == self.membership.acceptor {
+            self.rollbackDetector.endLimit(of: host, newestWrite: self.acceptor.newestWrite)
+        }
         let revision = self.membership.revision
         for index in envelope.messages.indices {
             // A response can complete a change of the members, which may remove the sender.
@@ -73,12 +76,15 @@ extension Node {
             }
             let message = envelope.messages[index]
             switch message {
-            case .watermarkRequest: self.rollbackDetector.requesters[host] = envelope.acceptor
+            case .watermarkRequest:
+                self.rollbackDetector.requesters[host] = envelope.acceptor
+                // The agent has restarted, and a disk that is still rolled back reports that again.
+                self.voterChange.clearAmnesia(envelope.acceptor, of: host)
             // M16: two data directories may use one host name, and only the intended one counts.
             case .watermarkResponse:
                 // mutant m16WatermarkFromVoter: true
-                let isVoter = voter?.acceptor == envelope.acceptor
-                guard isForLocalDirectory, isVoter else { continue }
+                let isIntended = (voter?.acceptor ?? envelope.acceptor) == envelope.acceptor
+                guard isForLocalDirectory, isIntended else { continue }
             case .prefetchStatus:
                 // mutant m16PrefetchFromNextVoter: true
                 let isNextVoter = self.voterChange.next?.voter(host)?.acceptor == envelope.acceptor
@@ -87,9 +93,13 @@ extension Node {
             case .accept(_, _, let proposal, _), .acceptChosen(_, _, let proposal):
                 guard proposal.ballot.isProposable else { continue }
             // P1: only a voter's response counts toward a quorum.
-            case .promise, .accepted, .nack, .readResponse, .heartbeatAcknowledged, .probeResponse,
-                .preCloseResponse, .preExpireResponse:
+            case .promise, .accepted, .nack, .readResponse, .probeResponse, .preCloseResponse,
+                .preExpireResponse:
                 guard voter != nil else { continue }
+            case .heartbeatAcknowledged:
+                guard voter != nil else { continue }
+                // Only a copy of this directory can have been rolled back.
+                self.voterChange.clearAmnesia(envelope.acceptor, of: host)
             case .amnesic: return self.voterChange.recordAmnesia(envelope.acceptor, of: host)
             case .standbyPromise(let attempt, let seesLoss, let isTakingOver):
                 return self.externalStore.recordPromise(

@@ -80,6 +80,8 @@ enum ProposalOrigin: Equatable, Sendable {
     case releaseSession(Epoch, Nonce)
     case writeBackSession(Epoch, Nonce)
     case readSession
+    /// The read of the hold of a restored cluster (R13).
+    case readHold(ClusterID)
     case background
     /// A read for the cache that fell back to a full ballot.
     ///

@@ -143,6 +143,7 @@ extension Node {
                 self.outbox.setTimer(.reconcile(key), within: Runs.retryDelay)
             }
         case .closeSession, .background, .startDependency: break
+        case .readHold(let cluster): self.didReadHold(of: cluster, outcome)
         case .readDependency(let key): self.didReadDependency(of: key, outcome)
         case .refresh(let register, let cached):
             switch outcome {

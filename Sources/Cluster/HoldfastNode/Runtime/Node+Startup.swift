@@ -15,7 +15,7 @@ extension Node {
                 self.outbox.add(.halt(.lostWrites(lost)))
                 return
             }
-            self.checkForRollback(lost.expectedCommitNumber)
+            self.checkForRollback(lost.expectedCommitNumber, of: nil)
         }
         guard self.verifyVMGeneration() else { return self.stopAsClone() }
         if self.configuration == nil {
@@ -37,7 +37,9 @@ extension Node {
         self.reconfigureExternalStore(with: configuration)
         self.outbox.add(.membersChanged(self.membership.members))
         self.admissions.didJoin(configuration, &self.outbox)
-        if self.rollbackDetector.start(configuration, &self.outbox) { self.didStartVoting() }
+        if self.rollbackDetector.start(self.diskCheck(in: configuration), &self.outbox) {
+            self.didStartVoting()
+        }
         self.resyncCache()
         self.startClockExchange()
         self.outbox.setTimer(
@@ -108,8 +110,19 @@ extension Node {
         return self.now.clocks.voterElapsed(since: lastContact) < self.livenessTimeout
     }
 
+    private func diskCheck(in configuration: ClusterConfiguration) -> DiskRollbackDetector.Context {
+        // The head of an external store has its own watermark (V7).
+        let asksAll = configuration.engine == .builtin && self.isVoter
+        let nonVoters = self.members.filter {
+            asksAll && !$0.isLeaving && configuration.voter($0.host) == nil
+        }
+        return DiskRollbackDetector.Context(
+            configuration: configuration, nonVoters: nonVoters.map(\.host),
+            isNameInUse: self.refusals.isNameInUse(at: self.now.clocks))
+    }
+
     /// Immediately retries the operations that may have been waiting for the local vote.
-    private mutating func didStartVoting() {
+    mutating func didStartVoting() {
         self.startStateTransferIfNeeded()
         // The ballot scan may have advanced without this voter, whose disk may store records that
         // no other voter has.
@@ -120,21 +133,22 @@ extension Node {
 
     mutating func retryWatermarkRequests() {
         guard let configuration = self.configuration,
-            self.rollbackDetector.requestWatermarks(configuration, &self.outbox)
+            self.rollbackDetector.requestWatermarks(self.diskCheck(in: configuration), &self.outbox)
         else { return }
         self.didStartVoting()
     }
 
     mutating func handleWatermarkResponse(_ attempt: UInt64, from host: HostName) {
         guard let configuration = self.configuration,
-            self.rollbackDetector.handleResponse(attempt, from: host, configuration, &self.outbox)
+            self.rollbackDetector.handleResponse(
+                attempt, from: host, self.diskCheck(in: configuration), &self.outbox)
         else { return }
         self.didStartVoting()
     }
 
     /// Compares a peer's watermark with the local disk, and stops voting if the disk has lost
     /// writes (D4).
-    mutating func checkForRollback(_ watermark: UInt64) {
+    mutating func checkForRollback(_ watermark: UInt64, of peer: HostName?) {
         let durable = self.acceptor.durableWrite
         guard self.externalStore.areDisksAuthoritative else {
             if watermark > self.rollbackDetector.reportedCommitNumber(durable: durable) {
@@ -142,7 +156,9 @@ extension Node {
             }
             return
         }
-        guard let amnesia = self.rollbackDetector.compare(watermark, durable: durable, &self.outbox)
+        guard
+            let amnesia = self.rollbackDetector.compare(
+                watermark, of: peer, durable: durable, &self.outbox)
         else {
             return
         }

@@ -9,8 +9,11 @@ extension Node {
     /// The session under which this host holds its keys and locks, or `nil` if it has none.
     var localSessionID: SessionID? { self.session.id }
 
-    /// Whether the lease and the guard currently permit launching a process.
-    var mayLaunch: Bool { self.session.mayLaunch(at: self.now.clocks) }
+    /// Whether this host may start a job now.
+    var mayLaunch: Bool { self.mayGrantLocks && !self.mayBeOnHold }
+
+    /// Whether the lease and the guard currently permit a new holder.
+    var mayGrantLocks: Bool { !self.isExcluded && self.session.mayLaunch(at: self.now.clocks) }
 
     private var sessionRegister: RegisterID { .session(of: self.settings.host) }
 
@@ -20,7 +23,7 @@ extension Node {
             switch output {
             case .read:
                 // No voter would renew a new session of a removed host.
-                guard self.isMember(self.localVoter) else {
+                guard self.isMember(self.localVoter), !self.isExcluded else {
                     self.outbox.setTimer(.readSession, after: self.settings.lease.heartbeatInterval)
                     break
                 }
@@ -101,9 +104,14 @@ extension Node {
 
     mutating func sendHeartbeat() {
         guard self.localSessionID != nil else { return }
+        guard !self.isExcluded else {
+            self.outbox.setTimer(.heartbeat, after: self.settings.lease.heartbeatInterval)
+            return self.updateQuorumState()
+        }
         self.session.sendHeartbeat(self.configuration, &self.outbox)
         self.updateQuorumState()
         self.publishSessionDetails()
+        self.readHoldIfNeeded()
     }
 
     mutating func handleHeartbeatAck(_ agentNumber: UInt64, _ sequence: UInt64, from host: HostName)

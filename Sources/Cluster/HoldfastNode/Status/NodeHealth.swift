@@ -13,6 +13,18 @@ package struct NodeHealth: Sendable {
     package var openSession: SessionID?
     /// Whether peers reject this host because it was removed from the cluster.
     package var isRejectedByPeers = false
+    /// Whether a recovery has removed this host, which may have writes that the cluster lacks.
+    package var wasDeclaredLost = false
+    /// The members that refuse this host, because a copy of it is connected (M20).
+    package var hostsSeeingClone: [HostName] = []
+    /// The other hosts whose data directory two processes use (M21).
+    package var clonedHosts: [HostName] = []
+    /// The hosts that have recently dialed with a data directory that was removed (M21).
+    package var retiredHosts: [HostName] = []
+    /// The hosts that run a second cluster of this name, by their own word (M21).
+    package var separateHosts: [HostName] = []
+    /// Whether this cluster was restored, and starts nothing until it is released (R13).
+    package var isOnHold = false
     /// Whether this host was removed, but is the voter of an external store until another takes over (V9).
     package var awaitsSuccessor = false
     /// The key that each peer last reported to have on record for this host (M17).
@@ -87,6 +99,12 @@ package enum NodeHealthDetailOptions: Hashable, Sendable {
 }
 
 extension Node {
+    /// Returns whether this host was removed, but is the voter of an external store until another takes over (V9).
+    func awaitsSuccessor(at now: ClockReading) -> Bool {
+        self.externalStore.ownership?.stage == .serving && !self.isMember(self.localVoter)
+            && self.externalStore.outage(at: now) == nil
+    }
+
     package func health(_ detail: NodeHealthDetailOptions = .basic, at now: EventTime) -> NodeHealth
     {
         var health = NodeHealth(
@@ -105,13 +123,22 @@ extension Node {
         where self.directory(of: host) == directory {
             health.amnesicHosts.insert(host)
         }
+        health.awaitsSuccessor = self.awaitsSuccessor(at: now.clocks)
         health.isRejectedByPeers = self.isExcludedByRecovery(at: now.clocks)
-        health.awaitsSuccessor =
-            self.externalStore.ownership?.stage == .serving && !self.isMember(self.localVoter)
-            && self.externalStore.outage(at: now.clocks) == nil
         if !health.isRejectedByPeers {
             health.foreignHosts = self.foreignVersions(at: now.clocks).keys.sorted()
         }
+        if !self.refusals.removals.isEmpty, !health.awaitsSuccessor {
+            health.isRejectedByPeers = true
+        }
+        health.isOnHold = self.currentHold?.isHeld == true
+        health.wasDeclaredLost =
+            self.configuration?.origin?.lost.contains(self.localVoter) == true
+            || self.refusals.removals.values.contains(where: \.isByRecovery)
+        health.hostsSeeingClone = self.refusals.hosts(with: .ownClone, at: now.clocks)
+        health.clonedHosts = self.refusals.hosts(with: .clone, at: now.clocks)
+        health.retiredHosts = self.refusals.hosts(with: .retiredHost, at: now.clocks)
+        health.separateHosts = self.refusals.hosts(with: .secondCluster, at: now.clocks)
         switch detail {
         case .basic: break
         case .warnings:

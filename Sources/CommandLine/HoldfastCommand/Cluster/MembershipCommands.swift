@@ -43,14 +43,15 @@ struct InitCommand: ParsableCommand {
             The new cluster can run jobs immediately. Add two more hosts with 'holdfast invite' \
             to tolerate one failure. On a host that is already in a cluster of this name, the \
             command succeeds and changes nothing, unless you pass --from. Until another host has \
-            joined, --accept renews the invitation.
+            joined, --accept renews the invitation. The command is refused if an address from \
+            'discover' in the host configuration answers as a member of a cluster.
 
             If the host configuration has an 'engine', the cluster keeps its state in etcd or \
             PostgreSQL, and one more host is enough. The command tests that store first.
 
-            With --from, the cluster starts with the jobs, locks and values of a backup. Restore \
-            a backup to only one cluster, and only after the old cluster has stopped completely. \
-            Work that may have been done since the backup is held. The command first lists that \
+            With --from, the cluster starts with the jobs, locks and values of a backup. It is \
+            on hold, and starts nothing until 'holdfast recover' releases it. Even then, work that \
+            may have been done since the backup is held. The command first lists that \
             work and how to release it. New fencing tokens are derived from this host's clock, so \
             check the clock first.
 
@@ -59,7 +60,7 @@ struct InitCommand: ParsableCommand {
             still uses the store.
 
             EXIT STATUS:
-              0   The cluster is running.
+              0   The cluster is running, or with --from is on hold.
               65  The file is not a backup, or is damaged.
               77  The invitation is invalid.
               78  This host is in another cluster, its clock is wrong, or the
@@ -160,7 +161,7 @@ struct InitCommand: ParsableCommand {
                 try await $0.invite(
                     uses: self.uses, for: .seconds(86_400), accepting: invitation.text)
             }
-            document.summary += "\nIt accepts the invitation for 24 hours."
+            document.summary += ". It accepts the invitation for 24 hours"
         } else if invitation != nil {
             document.warning =
                 "--accept has no effect once other hosts have joined; to add more hosts, run "

@@ -19,6 +19,10 @@ struct RecoverCommand: ParsableCommand {
             A cluster on an external store needs a recovery only if that has lost data, as when a snapshot is \
             restored. 'holdfast status' says where to run it. Omit --lost if all hosts are up.
 
+            After 'holdfast init --from', the command without --lost releases the restored cluster, \
+            which has started nothing so far. It asserts that every host of the old cluster has \
+            stopped permanently, and is refused while one of them answers at its old address.
+
             Every other member, including non-voters, must be reachable or be listed in --lost. \
             The listed hosts are removed. They can join again with an empty data directory.
 
@@ -28,9 +32,9 @@ struct RecoverCommand: ParsableCommand {
             is held. The command lists that work and how to release it.
 
             EXIT STATUS:
-              0   The cluster was recovered.
+              0   The cluster was recovered or released.
               65  A listed host does not exist.
-              75  A listed host is reachable, an unlisted host is unreachable,
+              75  A listed or old host is reachable, an unlisted host is unreachable,
                   or a majority is left.
               78  The cluster name or this host's clock is wrong.
 
@@ -40,6 +44,9 @@ struct RecoverCommand: ParsableCommand {
 
               # Do the same without a prompt.
               holdfast recover --lost h2,h3 --name prod
+
+              # Let a restored cluster start its jobs.
+              holdfast recover
             """)
 
     @Option(help: .init("The permanently lost hosts, separated by commas.", valueName: "host,host"))
@@ -112,6 +119,14 @@ struct RecoverCommand: ParsableCommand {
 
     /// Describes the data that a recovery loses, and warns against reconnecting the lost hosts.
     static func describe(_ loss: RecoveryPreviewDocument) -> String {
+        let wait = DurationFormat.format(.seconds(Int(loss.wait.rounded(.up))))
+        guard loss.isRelease != true else {
+            return """
+                You assert that every host of the old cluster has stopped permanently. None answers at its old address.
+                If one runs elsewhere, or starts again, every job runs twice.
+                Jobs start in \(wait). Ticks that were due until then do not run.
+                """
+        }
         let lastSeen = loss.lost.filter { $0.lastSeenAt != nil }.enumerated().map { index, host in
             let time = Formatting.localizingTimes(host.lastSeenAt ?? "")
             return "\(host.host) \(index == 0 ? "was last seen " : "")\(time)"
@@ -131,7 +146,6 @@ struct RecoverCommand: ParsableCommand {
                 : "Never reconnect "
                     + "\(isSingleHost ? "the lost host with its" : "the lost hosts with their") old data: "
                     + "jobs could run twice")
-        let wait = DurationFormat.format(.seconds(Int(loss.wait.rounded(.up))))
         let consequences = [
             "Changes that only the lost \(isSingleHost ? "host" : "hosts") stored are gone",
             "Every run and lock ends", "Jobs restart in \(wait)",

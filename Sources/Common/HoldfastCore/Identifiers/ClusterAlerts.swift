@@ -12,6 +12,7 @@ package enum ClusterAlerts {
         case invalidConfiguration = "config-invalid"
         case wrongClock = "clock-wrong"
         case deploymentFailed = "deployment-failed"
+        case splitBrain = "split-brain"
 
         /// Whether the problem concerns the whole cluster, and not one host.
         private var isGlobal: Bool {

@@ -6,7 +6,7 @@ struct MetadataTable {
     /// The row names in the `facts` table.
     enum Name: String {
         case acceptor, host, file, ceiling, configuration, operation, amnesia, unvoted, machine
-        case copy, serving, members
+        case copy, serving, members, unchecked
         case dataMark = "data_mark"
         case storeWatermark = "store_watermark"
     }
@@ -23,6 +23,7 @@ struct MetadataTable {
     private var commitNumber: UInt64
     var amnesia: Amnesia?
     var nonVotingWrites: PreVotingCommitRange?
+    var uncheckedPeers: UncheckedPeers?
     var vmGeneration: VMGeneration?
     var storeWatermark: StoreWatermark?
     var isCopy: Bool
@@ -104,6 +105,9 @@ struct MetadataTable {
                     path: database.path, detail: "the record of non-voter writes is corrupt")
             }
             self.nonVotingWrites = nonVotingWrites
+        }
+        if case .present(let peers) = Stored<UncheckedPeers>(values[Name.unchecked.rawValue]) {
+            self.uncheckedPeers = peers
         }
         if let bytes = values[Name.machine.rawValue] {
             guard let vmGeneration = VMGeneration(bytes: bytes) else {

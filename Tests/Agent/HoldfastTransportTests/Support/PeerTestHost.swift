@@ -15,6 +15,8 @@ final class PeerEventRecorder: PeerNetworkDelegate, Sendable {
         case down(String)
         case rejected(PeerConnectionCloseReason)
         case helloRejected(PeerHelloStatus, by: String)
+        /// The description of a cluster in a rejected hello or in its reply.
+        case cluster([UInt8], of: String)
         /// A one-shot request from an unauthenticated peer.
         ///
         /// The recorder responds with the same bytes in reverse order.
@@ -22,6 +24,9 @@ final class PeerEventRecorder: PeerNetworkDelegate, Sendable {
     }
 
     private let log = Mutex<[(event: Event, time: ContinuousClock.Instant)]>([])
+
+    let cluster = Mutex<[UInt8]?>(nil)
+    let retired = Mutex<[String]>([])
 
     var events: [Event] { self.log.withLock { $0 }.map { $0.event } }
 
@@ -55,8 +60,18 @@ final class PeerEventRecorder: PeerNetworkDelegate, Sendable {
         self.add(.request(request))
         respond(request.reversed())
     }
-    func helloWasRejected(_ status: PeerHelloStatus, by host: HostName) {
+    func helloWasRejected(_ status: PeerHelloStatus, by host: HostName, cluster: [UInt8]?) {
         self.add(.helloRejected(status, by: host.text))
+        if let cluster { self.add(.cluster(cluster, of: host.text)) }
+    }
+    func didRejectHello(_ status: PeerHelloStatus, of host: HostName, cluster: [UInt8]) -> [UInt8]?
+    {
+        self.add(.cluster(cluster, of: host.text))
+        return self.describeCluster()
+    }
+    func describeCluster() -> [UInt8]? { self.cluster.withLock { $0 } }
+    func hasRetired(_ directory: Identifier128, of host: HostName) -> Bool {
+        self.retired.withLock { $0.contains(host.text) }
     }
 
     private func add(_ event: Event) { self.log.withLock { $0.append((event, .now)) } }
@@ -143,9 +158,9 @@ struct PeerTestHost {
 
     func set(peers: [(String, UInt16)], removed: [String] = []) async throws {
         let others = try Self.peers(peers)
-        let removed = Set(try removed.map { try HostName($0) })
+        self.recorder.retired.withLock { $0 = removed }
         let network = self.network
-        try await self.loop.submit { network.value.set(peers: others, removed: removed) }.get()
+        try await self.loop.submit { network.value.set(peers: others) }.get()
     }
 
     func recordVerifiedAddress(_ host: String, at port: UInt16) async throws {

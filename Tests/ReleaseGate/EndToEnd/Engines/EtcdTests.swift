@@ -305,7 +305,8 @@ extension EndToEndTests {
                 old.kill()
                 try cluster.expectCommand(
                     "holdfast init test --from store --dry-run && holdfast init test --from store",
-                    at: new, prints: "Cluster test is running on etcd")
+                    at: new, prints: "Cluster test is on hold on etcd")
+                try cluster.expectCommand("holdfast recover --name test", at: new)
                 _ = try cluster.waitUntilRunning("web", above: before.token ?? 0, at: new)
                 try new.restartAgent()
                 try cluster.retryUntilSuccess(
@@ -372,7 +373,8 @@ extension EndToEndTests {
                     try cluster.retryUntilSuccess(
                         "holdfast status | grep 'not in a cluster'", at: host)
                     try Self.reconfigure(host, engine: engine)
-                    try cluster.expectCommand("holdfast init test --from moved", at: host)
+                    try cluster.expectCommand(
+                        "holdfast init test --from moved && holdfast recover --name test", at: host)
                     token = try cluster.waitUntilRunning("web", above: token, at: host).token ?? 0
                     #expect(
                         try host.api.send(.listVoters).desiredVoterCount == (engine == nil ? 3 : 1))

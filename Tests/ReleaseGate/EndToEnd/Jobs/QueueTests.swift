@@ -330,6 +330,7 @@ extension EndToEndTests {
                 try cluster.expectCommand(
                     "holdfast init new --from b", at: new, prints: "2 unfinished tasks will be held"
                 )
+                try cluster.expectCommand("holdfast recover --name new", at: new)
                 try cluster.retryUntilSuccess(
                     "holdfast queue list | grep -E 'q( +0){4} +2'", at: new)
                 try cluster.expectCommand(

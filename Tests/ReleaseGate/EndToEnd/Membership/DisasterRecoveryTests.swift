@@ -93,7 +93,7 @@ extension EndToEndTests {
                 try #require(again.status == 0, "\(again.output)")
                 #expect(
                     again.output.contains(
-                        "\nCluster again is running, restored from the backup of test "))
+                        "\nCluster again is on hold, restored from the backup of test "))
                 try self.expectValues(100, at: first)
                 let listed = try first.api.send(
                     EndpointRequest(.listEntries, "default").with(.limit, 1000)
@@ -166,6 +166,7 @@ extension EndToEndTests {
                         "holdfast init test --from old --dry-run")
                     notice = try cluster.expectCommand("holdfast init test --from old")
                     #expect(notice.hasPrefix(dryRun))
+                    try cluster.expectCommand("holdfast recover --name test")
                 } else {
                     try first.startAgent()
                     try cluster.retryUntilSuccess(
@@ -231,7 +232,8 @@ extension EndToEndTests {
                 for above in [nil, nil, UInt64(1) << 60] {
                     try Self.restartEmpty(host)
                     let option = above.map { "--above \($0)" } ?? ""
-                    try cluster.expectCommand("holdfast init test --from old \(option)")
+                    try cluster.expectCommand(
+                        "holdfast init test --from old \(option) && holdfast recover --name test")
                     let run = try cluster.waitUntilRunning("job", above: above ?? last, at: host)
                     last = try #require(run.token)
                     try cluster.retryUntilSuccess("grep -x \(last) token")
@@ -243,7 +245,8 @@ extension EndToEndTests {
                 try Self.restartEmpty(host)
                 try cluster.expectCommand(
                     "holdfast init test --from new", status: 78, prints: "add --above")
-                try cluster.expectCommand("holdfast init test --from new --above \(last)")
+                try cluster.expectCommand(
+                    "holdfast init test --from new --above \(last) && holdfast recover --name test")
                 _ = try cluster.waitUntilRunning("job", above: last, at: host)
             }
         }

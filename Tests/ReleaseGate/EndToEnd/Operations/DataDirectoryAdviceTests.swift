@@ -38,7 +38,8 @@ extension EndToEndTests {
         }
 
         private static let moveDataDirectory = "cp -a data new; rm -r data; mv new data"
-        private static let restoreBackup = "holdfast init test --from backup"
+        private static let restoreBackup =
+            "holdfast init test --from backup && holdfast recover --name test"
 
         /// Returns a shell command that runs an SQL statement on the store without checkpointing
         /// its write-ahead log.

@@ -59,6 +59,8 @@ package enum FaultProfile: String, CaseIterable, Sendable {
     case collections
     /// Callers connect to the keys of a stored template that an operator changes, with the faults of `queues`.
     case templates
+    /// A host is reverted, cloned, rebuilt or revived, so that the cluster has a second side.
+    case twins
     /// Partitions, with kills that take effect too late.
     ///
     /// This breaks an assumption, so violations are expected.
@@ -124,6 +126,15 @@ package enum FaultProfile: String, CaseIterable, Sendable {
         case .durations: return Self.durations(seed)
         case .releases: return Self.releases(seed)
         case .collections: return Self.collections(seed)
+        case .twins:
+            var settings = SimulationSettings.faultFree(
+                seed: seed, hostCount: [2, 3, 3, 4][Int(seed % 4)], keyCount: 2)
+            settings.lease = .defaults(leaseDuration: .seconds(seed % 3 == 0 ? 2 : 6))
+            (settings.hasAccident, settings.initialMemberCount) = (true, 1)
+            (settings.needsSynchronizedClocks, settings.plan.longDelay) = (true, .seconds(2))
+            settings.plan.delay = .milliseconds(seed % 7 < 3 ? 30 : 2)
+            settings.plan.duplication = seed % 11 < 4 ? 0.02 : 0
+            return settings
         case .undying:
             var settings = Self.short(seed, keys: 1, Self.partitions(_:))
             settings.plan.slowKills = 1

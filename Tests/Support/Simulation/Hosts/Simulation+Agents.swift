@@ -194,6 +194,7 @@ extension Simulation {
         case .lookUpAccount: break
         case .launch(let name, let epoch, let spec):
             self.checkLaunchedJob(name, spec)
+            self.checkHold(atLaunchOf: name)
             self.launch(host, name, epoch, spec)
         case .respond(let id, _) where id >= ControllerWorkload.firstRequest: break
         case .respond(let id, let response) where id >= QueueWorkload.firstRequest:

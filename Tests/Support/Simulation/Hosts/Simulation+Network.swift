@@ -9,6 +9,10 @@ extension Simulation {
     ///
     /// A host that has replaced another has its own address.
     mutating func send(_ envelope: Envelope, from: Int, to name: HostName) {
+        guard self.connections == nil else {
+            if let to = self.connect(from, to: name) { self.send(envelope, from, to, name) }
+            return
+        }
         var receivers = self.indices(of: name)
         let addressed = receivers.filter {
             self.hosts[$0].disk.durable.acceptor == envelope.receiver

@@ -46,6 +46,8 @@ struct InvariantChecker: Sendable {
 
     private(set) var names: [HostName]
     private(set) var violation: Violation?
+    /// Whether an accident has broken the assumptions of all invariants but I78 to I80.
+    var hasSecondSide = false
     var now = VirtualTime.zero
     var registers: [RegisterID: RegisterHistory] = [:]
     /// The keys that have a chosen record, in order.
@@ -98,7 +100,10 @@ struct InvariantChecker: Sendable {
     }
 
     mutating func fail(_ rule: Violation.Rule, _ text: String) {
-        guard self.violation == nil else { return }
+        guard self.violation == nil,
+            !self.hasSecondSide
+                || [.secondSideIsReported, .newestCopyIsKept, .rollbackIsDetected].contains(rule)
+        else { return }
         self.violation = Violation(rule, at: self.now, text)
     }
 

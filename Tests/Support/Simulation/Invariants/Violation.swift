@@ -140,6 +140,14 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         case unknownOutcomeEnds = "I76"
         /// A host launches the job that it has claimed, and no later one.
         case launchIsClaimedJob = "I77"
+        /// A lease after two sides meet, at most one runs jobs, or both report the split until it has passed.
+        case secondSideIsReported = "I78"
+        /// No host with the newest data is told to give it up.
+        case newestCopyIsKept = "I79"
+        /// A member that has seen the lost commits of a voter detects its rollback, however late it returns.
+        case rollbackIsDetected = "I80"
+        /// A restored cluster launches nothing before its release.
+        case restoreStartsNothing = "I81"
         /// A view allocates each sequence number once, and none that a member knows to be in use.
         case allocatedOnce = "N3"
         /// A returned sequence number is durable on all members of the view.

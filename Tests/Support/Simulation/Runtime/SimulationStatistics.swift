@@ -80,6 +80,7 @@ package struct SimulationStatistics: Equatable, Sendable {
     /// The number of disks that were lost, including those that later returned in another machine.
     package var lostDisks = 0
     package var returnedDisks = 0
+    package var refusedHandshakes = 0
     /// The number of completed backups.
     package var backups = 0
     package var restores = 0
@@ -182,7 +183,8 @@ package struct SimulationStatistics: Equatable, Sendable {
             ("responses", \.responses),
             ("reconfigurations", \.reconfigurations), ("hosts admitted", \.admissions),
             ("hosts removed", \.removals), ("disks lost", \.lostDisks),
-            ("disks returned", \.returnedDisks), ("lock requests", \.lockRequests),
+            ("disks returned", \.returnedDisks), ("handshakes refused", \.refusedHandshakes),
+            ("lock requests", \.lockRequests),
             ("locks granted", \.lockGrants),
             ("tasks", \.tasks), ("runs of tasks", \.taskRuns),
             ("runs of staged tasks", \.stagedRuns),

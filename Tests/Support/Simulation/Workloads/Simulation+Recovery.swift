@@ -1,5 +1,6 @@
 import HoldfastCore
 import HoldfastEngine
+import HoldfastGuardCore
 import HoldfastNode
 import HoldfastPaxos
 import HoldfastRecords
@@ -66,6 +67,7 @@ extension Simulation {
     mutating func stepRecovery() {
         guard self.checker.recovery.isEnabled, !self.membershipOperator.isFinished else { return }
         self.readBackup()
+        self.releaseRestoredCluster()
         if !self.haveFaultsEnded { self.useProtectedEntries() }
         switch self.recovery.phase {
         case .normal:
@@ -279,6 +281,42 @@ extension Simulation {
     }
 
     // MARK: init --from
+
+    /// The chosen hold of a restored cluster, if there is one.
+    private var chosenHold: (hold: RestoreHold, token: Token)? {
+        guard let record = self.chosenEntry(RestoreHold.entry),
+            case .present(let hold) = Stored<RestoreHold>(record.value)
+        else { return nil }
+        return (hold, record.token)
+    }
+
+    /// Releases a restored cluster after a while, as `recover` does.
+    private mutating func releaseRestoredCluster() {
+        guard let (hold, token) = self.chosenHold, hold.releasedAt == nil,
+            self.haveFaultsEnded || self.random.chance(0.1)
+        else { return }
+        let host = self.random.below(self.hosts.count)
+        guard let node = self.hosts[host].node, !self.hosts[host].isStopped else { return }
+        let now = node.value.clusterTime(at: self.hosts[host].clock.read(at: self.now))
+        let released = RestoreHold(addresses: [], releasedAt: now)
+        self.putUnrecorded(
+            EntryPut(value: released.bytes, condition: .token(token), at: now), RestoreHold.entry,
+            on: host)
+    }
+
+    /// Checks that no job starts during a hold, and no tick that was due before its end (I81).
+    mutating func checkHold(atLaunchOf name: RunID) {
+        guard self.checker.recovery.isEnabled, let (hold, _) = self.chosenHold,
+            !self.checker.predatesRecovery(name.token)
+        else { return }
+        guard let release = hold.releasedAt else {
+            return self.checker.fail(.restoreStartsNothing, "\(name) is launched during the hold")
+        }
+        guard let run = (try? Key(name.key)).flatMap({ self.chosen($0) })?.schedule?.run,
+            run.token == name.token, !run.isManual, run.attempt == 1, run.tick <= release
+        else { return }
+        self.checker.fail(.restoreStartsNothing, "\(name) runs a tick from before the release")
+    }
 
     private mutating func beginRestore() {
         self.destroyDisks(self.hosts.indices)

@@ -53,6 +53,12 @@
       register: holdfast_init
       changed_when: true
 
+    - name: Release the restored cluster, unless the old one answers
+      ansible.builtin.command:
+        argv: [holdfast, recover, --name, "{{ holdfast_cluster }}"]
+      changed_when: true
+      when: holdfast_restore != ''
+
     - name: Show the work that the restore has held
       ansible.builtin.debug:
         msg: "{{ holdfast_init.stderr_lines + holdfast_init.stdout_lines }}"

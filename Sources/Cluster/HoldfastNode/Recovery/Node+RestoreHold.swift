@@ -1,0 +1,82 @@
+import HoldfastCore
+import HoldfastPaxos
+import HoldfastRecords
+import HoldfastSessions
+
+/// Starts no job in a restored cluster until a quorum read shows that it is released (R13).
+extension Node {
+    /// The result of the latest read of `RestoreHold.entry`.
+    struct HoldReading: Sendable {
+        /// The cluster that was read, because a recovery can lose the release.
+        let cluster: ClusterID
+        let isHeld: Bool
+        let releasedAt: WallTime?
+    }
+
+    /// The reading for the current cluster, if there is one.
+    var currentHold: HoldReading? {
+        self.holdReading.flatMap { $0.cluster == self.configuration?.cluster ? $0 : nil }
+    }
+
+    /// Whether this cluster was restored or recovered, and is not known to be released.
+    var mayBeOnHold: Bool {
+        // mutant r13RestoreStartsNothing: false
+        self.configuration?.origin != nil && self.currentHold?.isHeld != false
+    }
+
+    /// Adds the hold to the rows of a backup, before they become a cluster.
+    ///
+    /// `base` is above the counter of every row.
+    mutating func storeHold(below base: Token) {
+        let register = RestoreHold.entry.register
+        var addresses = Self.sessions(of: self.acceptor).values.compactMap { $0.details?.address }
+        // The backup may be of a cluster that was itself on hold.
+        if case .present(let earlier) = Self.hold(in: self.acceptor.read(register).accepted),
+            earlier.releasedAt == nil
+        {
+            addresses += earlier.addresses
+        }
+        let record = RestoreHold(addresses: addresses).record(token: base - 1, at: self.now.wall)
+        let ballot = Ballot(counter: base - 1, incarnation: .max)
+        let row = RegisterRow(
+            register: register, accepted: Accepted(ballot: ballot, value: record.bytes))
+        if let (writes, number) = self.acceptor.storePrefetched([row]) {
+            self.write(writes, number: number)
+        }
+    }
+
+    private static func hold(in row: Accepted?) -> Stored<RestoreHold> {
+        switch Stored<EntryRecord>(row?.value) {
+        case .present(let record): Stored(record.value)
+        case .absent: .absent
+        case .unreadable: .unreadable
+        }
+    }
+
+    /// Reads the hold, as every heartbeat does until the cluster is released.
+    mutating func readHoldIfNeeded() {
+        guard self.mayBeOnHold, let cluster = self.configuration?.cluster else { return }
+        self.read(RestoreHold.entry.register, for: .readHold(cluster), within: .seconds(2))
+    }
+
+    mutating func didReadHold(of cluster: ClusterID, _ outcome: RegisterChangeOutcome) {
+        guard self.mayBeOnHold, cluster == self.configuration?.cluster else { return }
+        let stored: Stored<RestoreHold>
+        switch outcome {
+        case .chosen(let row): stored = Self.hold(in: row)
+        case .refused(.identity, nil): stored = .absent
+        case .refused, .unknown, .notProposed: return
+        }
+        let (isHeld, releasedAt): (Bool, WallTime?) =
+            switch stored {
+            case .present(let hold): (hold.releasedAt == nil, hold.releasedAt)
+            case .absent: (false, nil)
+            case .unreadable: (true, nil)
+            }
+        self.holdReading = HoldReading(cluster: cluster, isHeld: isHeld, releasedAt: releasedAt)
+        guard !isHeld else { return }
+        self.placementVersion += 1
+        self.fullScanNanoseconds = 0
+        self.reconcileAll()
+    }
+}
