@@ -23,6 +23,8 @@ package struct HostKey: Sendable {
     /// The fingerprint of the public key.
     package let fingerprint: Identifier128
     private let endorsements: [HostKeyRotationSignature]
+    /// The part of `pem` that is the same after every load, unlike the certificate's signature.
+    private let privatePEM: String
 
     /// Generates a new key.
     ///
@@ -40,9 +42,15 @@ package struct HostKey: Sendable {
         self.certificate = try pair.certificate(with: endorsements)
         let certificatePEM =
             endorsements.isEmpty ? "" : try Self.pem(ofCertificate: self.certificate)
-        self.pem = try pair.pem() + certificatePEM
+        self.privatePEM = try pair.pem()
+        self.pem = self.privatePEM + certificatePEM
         self.fingerprint = Self.fingerprint(of: try pair.publicKey())
         self.endorsements = endorsements
+    }
+
+    /// Returns a secret for one purpose, which depends only on the private key.
+    package func secret(for purpose: String) -> Identifier128 {
+        Self.fingerprint(of: Array("\(purpose) \(self.privatePEM)".utf8))
     }
 
     /// The number of earlier keys whose signatures this key carries.

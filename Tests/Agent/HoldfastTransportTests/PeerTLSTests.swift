@@ -192,6 +192,17 @@ extension TransportTests {
             #expect(try running.find(in: bytes(start("c"), to: a))?.host == nil)
         }
 
+        @Test("The pass of a key that has replaced another is the same after every load")
+        func passAfterRotation() throws {
+            let (peer, pem) = (try HostName("a"), try HostKey().makeSuccessor().pem)
+            let texts = try (0..<2).map { _ in
+                var passes = MemberPasses()
+                passes.derive(for: [peer], from: try HostKey(pem: pem))
+                return passes.text(for: peer)
+            }
+            #expect(texts[0] != nil && texts[0] == texts[1])
+        }
+
         @Test("A key with the most signatures fits into a handshake")
         func largestKey() throws {
             var key = try HostKey()

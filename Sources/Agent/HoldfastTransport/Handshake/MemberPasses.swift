@@ -17,10 +17,7 @@ struct MemberPasses {
     mutating func derive(for peers: [HostName]? = nil, from key: HostKey) {
         let kept = peers == nil ? [:] : self.own
         let passes = (peers ?? Array(self.own.keys)).map { host in
-            (
-                host,
-                kept[host] ?? HostKey.fingerprint(of: Array("\(host) \(key.pem)".utf8)).description
-            )
+            (host, kept[host] ?? key.secret(for: "\(host)").description)
         }
         self.own = Dictionary(passes) { $1 }
         self.shown = self.shown.filter { self.own[$0.key] != nil }
