@@ -100,6 +100,8 @@ extension EndToEndTests {
                 )
                 .entries
                 #expect(listed.count == 100)
+                let released = try self.run(["recover", "--name", "again"], at: first, cluster)
+                try #require(released.status == 0, "\(released.output)")
                 let run = try cluster.waitUntilRunning(
                     "job", above: (old.token ?? 0) + Self.tokenGap, at: first, within: 40)
                 try log.wait(for: run.token)
