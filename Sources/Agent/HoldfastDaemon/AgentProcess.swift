@@ -25,7 +25,14 @@ package enum AgentProcess {
             log.logLevel = isVerbose ? .debug : .info
             return log
         }
-        if exitWithParent { CurrentProcess.exitWithParent() }
+        let parent = CurrentProcess.parentID
+        do {
+            try AgentUser(of: try? AgentUser.readPaths(in: path), copies: [lastGood])?.become()
+        } catch {
+            return Self.report(error)
+        }
+        // A change of the user would cancel the request.
+        if exitWithParent { CurrentProcess.exitWithParent(parent) }
         // A re-exec through /proc/self/exe names the process "exe".
         holdfast_set_process_name("holdfastd")
         signal(SIGPIPE, SIG_IGN)

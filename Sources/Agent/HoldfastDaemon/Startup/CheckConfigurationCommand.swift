@@ -82,11 +82,8 @@ struct CheckConfigurationCommand {
             || paths.socket == "/run/holdfast/holdfast.sock"
         let copy = lastGood ?? (isPackaged ? .packaged : nil)
         let copies = [copy, .beside(file)].compactMap(\.self)
-        let candidates =
-            copies.map(\.path) + [
-                paths.dataDirectory, paths.socket, ConfigurationFile.directory(of: paths.socket),
-            ]
-        let agentUser = candidates.lazy.compactMap(Self.owner).first
+        let owner = AgentUser(of: paths, copies: copies)
+        let agentUser = owner?.id
         // The owner and mode of a draft may change when it is installed, so they are only notes.
         let isPackagedFile = Self.isSameFile(file, Self.packagedFile)
         let isInstalled = isPackagedFile || access(file + ".last-good", F_OK) == 0
@@ -101,7 +98,7 @@ struct CheckConfigurationCommand {
             } catch is PrintPolicyCommand.Refusal {
                 // The guard of a user service runs as the owner of the file.
             }
-            if geteuid() == 0 { try Self.become(agentUser) }
+            try owner?.become()
         }
         // The agent can write its copy, so root reads it only after the switch.
         let saved = copies.lazy.compactMap { $0.peek() }.first
@@ -135,26 +132,10 @@ struct CheckConfigurationCommand {
     private var isAgentUser: Bool { self.agentUser == geteuid() }
     private static var userName: String { UserAccount.name(of: geteuid()) ?? "\(geteuid())" }
 
-    private static func owner(of path: String) -> uid_t? {
-        var status = stat()
-        return stat(path, &status) == 0 ? status.st_uid : nil
-    }
-
     private static func isSameFile(_ first: String, _ second: String) -> Bool {
         var (one, other) = (stat(), stat())
         return stat(first, &one) == 0 && stat(second, &other) == 0
             && (one.st_dev, one.st_ino) == (other.st_dev, other.st_ino)
-    }
-
-    private static func become(_ user: uid_t) throws {
-        guard let account = try? UserAccount.resolve(userID: user),
-            setgroups(account.groups.count, account.groups) == 0, setgid(account.groupID) == 0,
-            setuid(user) == 0
-        else {
-            throw DataDirectoryAdvice.Failure(
-                summary: "cannot switch to the agent's user, \(user)", why: Errno.last.description,
-                hints: ["run the check as that user"], exitStatus: .system)
-        }
     }
 
     private mutating func report(_ field: String, _ why: String, next: String) {

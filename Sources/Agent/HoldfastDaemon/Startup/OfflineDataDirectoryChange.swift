@@ -34,10 +34,10 @@ package enum OfflineDataDirectoryChange: Sendable {
     func run(configuration path: String) throws -> String {
         // Opening the store to read the host name would create files as root, so the name is read
         // later.
-        let configuration = try HostConfiguration.parse(
-            bytes: try ConfigurationFile.read(path), file: path, machineName: "unnamed")
+        let configuration = try AgentUser.readPaths(in: path)
         let advice = DataDirectoryAdvice(file: path, configuration: configuration)
-        try Self.becomeOwner(of: configuration.dataDirectory)
+        try AgentUser(of: configuration, copies: [])?.become()
+        try Self.checkOwner(of: configuration.dataDirectory)
         var attempts = 0
         while true {
             do {
@@ -58,14 +58,10 @@ package enum OfflineDataDirectoryChange: Sendable {
         }
     }
 
-    /// Switches from root to the directory's owner, so that the agent can use the files that the
-    /// command creates.
-    private static func becomeOwner(of directory: String) throws(DataDirectoryAdvice.Failure) {
+    /// Checks that the agent can use the files that the command creates.
+    private static func checkOwner(of directory: String) throws(DataDirectoryAdvice.Failure) {
         var status = stat()
-        guard stat(directory, &status) == 0,
-            geteuid() != 0 || status.st_uid == 0
-                || setgroups(0, nil) == 0 && setgid(status.st_gid) == 0
-                    && setuid(status.st_uid) == 0
+        guard stat(directory, &status) == 0
         else {
             throw DataDirectoryAdvice.Failure(
                 summary: "cannot use the data directory \(directory)",

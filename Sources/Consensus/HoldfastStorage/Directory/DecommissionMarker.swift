@@ -72,9 +72,11 @@ package enum DecommissionMarker {
         guard Self.isMarked(path) else { return nil }
         let marker = "\(path)/\(Self.markerName)"
         return try FatalStoreError.attempt(.openDirectory, marker) {
-            String(
-                decoding: try FileDescriptor.withFile(marker) { try $0.read(upTo: 64) },
-                as: UTF8.self)
+            let bytes = try FileDescriptor.withFile(marker) { try $0.read(upTo: 64) }
+            let isName =
+                bytes.starts(with: Self.archivePrefix.utf8) && !bytes.contains(UInt8(ascii: "/"))
+            guard bytes.isEmpty || isName else { throw Errno.invalidArgument }
+            return String(decoding: bytes, as: UTF8.self)
         }
     }
 

@@ -214,6 +214,22 @@ extension EndToEndTests {
             }
         }
 
+        @Test("Started by root, the agent runs as the owner of its data, and obeys no planted path")
+        func startedByRoot() throws {
+            try Cluster.runFormed(Cluster.Options(size: 1)) { cluster in
+                let host = cluster.hosts[0]
+                host.killAgent()
+                let start = "\(TestPrograms.agent) --config \(host.configurationPath)"
+                try cluster.expectCommand(
+                    "\(start) 2>/dev/null & for i in $(seq 200); do holdfast status >/dev/null 2>&1 && break; "
+                        + "sleep 0.1; done; ps -o user= $!; kill $!; wait",
+                    prints: TestAccount.agent.name)
+                try cluster.expectCommand(
+                    "mkdir -m 777 other && printf ../../other >\(host.dataPath)/left && "
+                        + "! timeout 20 \(start) && rmdir other && rm \(host.dataPath)/left")
+            }
+        }
+
         @Test("A copied data directory can be adopted only after the original has stopped (R9)")
         func runningOriginal() throws {
             try Cluster.runFormed(.init(size: 1, leaseSeconds: 3)) { cluster in
