@@ -45,7 +45,6 @@ package final class Agent: Sendable {
     private let pipeGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     // Each directory has its own loop, so that a hung one does not hide or delay the others (D6).
     private let dataGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-    private let socketGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     private let sequenceGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     private let portGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     /// The listeners for job ports, confined to the port loop.
@@ -206,9 +205,7 @@ package final class Agent: Sendable {
             api.space.start(directory: self.configuration.dataDirectory, store: hostInfo.store)
             DirectoryMonitor(
                 node, api.space,
-                data: DirectoryProbe(self.configuration.dataDirectory, hasStore: true),
-                sockets: ConfigurationFile.directory(of: self.configuration.socket),
-                socketLoop: self.socketGroup.next()
+                data: DirectoryProbe(self.configuration.dataDirectory, hasStore: true)
             ).run()
             DeletedJobLogCleaner(APIServiceContext(node: node, hostInfo: hostInfo)).run()
             if let store = hostInfo.store { StoreMonitor(store, node).run() }

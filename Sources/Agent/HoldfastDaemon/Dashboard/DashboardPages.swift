@@ -38,8 +38,6 @@ final class DashboardPages {
     private let prerequisites: PrerequisiteService
     private let summaries: ClusterSummaryCache
     private let outputs: OutputExcerptReader
-    /// The users for whom the event archive is being searched.
-    private var archiveSearchers: Set<UInt32> = []
 
     private var context: APIServiceContext { self.services.jobs.context }
     private var node: APILoopNodeClient { self.context.node }
@@ -190,14 +188,8 @@ final class DashboardPages {
             }
         }
         if let failure = self.node.logs.stallFailure { throw failure }
-        let user = request.api.peer.quotaID
-        guard self.archiveSearchers.insert(user).inserted else {
-            throw APIFailure(
-                status: 503, summary: "cannot search the older events",
-                why: "another search is in progress", next: "reload the page", exit: .temporary)
-        }
+        try request.api.hold(.logStreams)
         self.node.events.find(query) { list in
-            self.archiveSearchers.remove(user)
             let older = list.events.count < Self.eventsPerPage ? nil : list.events.first?.index
             request.send { $0.events(request.visible(list.events), older: older) }
         }

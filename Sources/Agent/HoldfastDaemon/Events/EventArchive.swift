@@ -25,6 +25,8 @@ package final class EventArchive: Sendable {
     private let queuedCount = Atomic(0)
     private let loop: any EventLoop
     private let file: NIOLoopBoundBox<RotatingLogWriter>
+    /// The end of the latest search.
+    private let lastSearch: NIOLoopBoundBox<EventLoopFuture<Void>?>
 
     package init(
         directory: String, name: String = "events", policy: LogPolicy = defaultPolicy,
@@ -37,6 +39,7 @@ package final class EventArchive: Sendable {
         (self.files, self.policy, self.loop) = (files, policy, loop)
         self.file = .makeBoxSendingValue(
             RotatingLogWriter(files, policy: policy, statistics: statistics), eventLoop: loop)
+        self.lastSearch = .makeEmptyBox(eventLoop: loop)
         // Terminate a line that a crash truncated, so that it does not corrupt the next line.
         if let last = end.last, last != 0x0A { loop.execute { self.write([0x0A]) } }
     }
@@ -65,10 +68,18 @@ package final class EventArchive: Sendable {
     private func write(_ bytes: [UInt8]) { bytes.withUnsafeBytes { self.file.value.append($0) } }
 
     /// Returns the events below `index` that match `query`, oldest first.
+    ///
+    /// Searches run one at a time, so that their number does not delay the output of jobs.
     package func find(_ query: EventQuery, below index: UInt64) -> EventLoopFuture<[EventDocument]>
     {
         // Queue behind earlier appends, which a timer task could overtake.
-        self.loop.flatSubmit { self.find(query, below: index, in: 0, newer: []) }
+        self.loop.flatSubmit {
+            let search = (self.lastSearch.value ?? self.loop.makeSucceededVoidFuture()).flatMap {
+                self.find(query, below: index, in: 0, newer: [])
+            }
+            self.lastSearch.value = search.map { _ in }
+            return search
+        }
     }
 
     private func find(
@@ -91,6 +102,7 @@ package final class EventArchive: Sendable {
                 found.append(event)
                 index = event.index
             }
+            self.statistics?.recordProgress()
             guard found.count < query.count, number + 1 < self.policy.fileCount else {
                 return self.loop.makeSucceededFuture(found.reversed())
             }

@@ -330,6 +330,7 @@ package final class LogCollector: Sendable {
         else { return }
         reader.isReading = reader.windowBytes > 0
         guard reader.isReading else { return }
+        defer { self.statistics.recordProgress() }
         switch reader.log.next(min(reader.windowBytes, Self.chunkBytes), written: file.writtenBytes)
         {
         case .read(let chunk):

@@ -32,27 +32,21 @@ final class DirectoryMonitor {
     private let space: SpaceMonitor
     private let data: Watch
     private let logs: Watch
-    private let sockets: Watch
     private var logProgress = 0
     /// The losses of the last ten minutes or more, and the time of the latest.
     private var loss: (total: LogWriteStatistics.Loss, at: NIODeadline)?
 
-    /// Creates a monitor whose probes of the socket directory run on `socketLoop`.
-    init(
-        _ node: APILoopNodeClient, _ space: SpaceMonitor, data: DirectoryProbe, sockets: String,
-        socketLoop: any EventLoop
-    ) {
+    init(_ node: APILoopNodeClient, _ space: SpaceMonitor, data: DirectoryProbe) {
         (self.node, self.space) = (node, space)
         self.data = Watch(data, on: node.dataLoop)
         self.logs = Watch(DirectoryProbe(node.logs.directory), on: node.logs.loop)
-        self.sockets = Watch(DirectoryProbe(sockets), on: socketLoop)
     }
 
     /// Probes the directories for the life of the process.
     func run() {
         self.node.loop.assumeIsolated().scheduleTask(in: Self.interval, self.run)
-        for watch in [self.data, self.logs, self.sockets] { self.advance(watch) }
-        // The probe may wait behind many writes, each of which is merely slow.
+        for watch in [self.data, self.logs] { self.advance(watch) }
+        // The probe may wait behind many reads and writes, each of which is merely slow.
         let progress = self.node.logs.statistics.progress.load(ordering: .relaxed)
         if exchange(&self.logProgress, with: progress) != progress { self.logs.waited = 0 }
         if self.data.isStalled { self.node.submit(.dataProbeStalled(true)) }
@@ -84,7 +78,7 @@ final class DirectoryMonitor {
     }
 
     private func reportStalls() {
-        let stalled = [self.logs, self.sockets].first(where: \.isStalled)?.probe.directory
+        let stalled = self.logs.isStalled ? self.logs.probe.directory : nil
         let before = exchange(&self.node.stalledDirectory, with: stalled)
         guard stalled != nil || before != nil else { return }
         if stalled == nil || before == nil { self.node.send(.directoryStalled(stalled != nil)) }

@@ -82,9 +82,7 @@ final class APIConnection {
     private var timer: ConnectionTimer?
     /// Cancels the handler's work on the current request when the client disconnects.
     private var cancelHandler: Cancellation?
-    /// How long the current request has asked the handler to wait.
-    private var requestedWait = Duration.zero
-    private var abandoned: AbandonedRequest?
+    private var reference: AbandonedRequest.Reference?
     /// Whether a flush is scheduled for the end of the current event loop iteration.
     private var isFlushScheduled = false
 
@@ -290,15 +288,13 @@ final class APIConnection {
             // Status page requests have no side effects, so their connections stay evictable.
             if self.page == nil { self.idleTag = 0 }
             self.mayHaveSideEffects = request.endpoint.isMutating
-            self.requestedWait = request.arguments.wait
             do throws(APIFailure) {
                 try self.reserveResources(for: request)
             } catch {
                 return self.fail(error)
             }
-            let limit =
-                self.server.limits.handlerTimeout + request.endpoint.extraTime + self.requestedWait
-            self.timer?.set(after: limit)
+            let extraTime = request.endpoint.extraTime + request.arguments.wait
+            self.timer?.set(after: self.server.limits.handlerTimeout + extraTime)
             self.perform(request, exchange(&self.body, with: []))
         case .discarding(let failure, _):
             self.fail(failure)
@@ -310,6 +306,7 @@ final class APIConnection {
     private func perform(_ request: RoutedRequest, _ body: [UInt8]) {
         let authorized = APIRequest<Any, Any>(
             arguments: request.arguments, connection: self, id: self.currentRequestID, bytes: body)
+        self.reference = authorized.reference
         do {
             try request.route.handler?(authorized)
         } catch {
@@ -331,15 +328,18 @@ final class APIConnection {
             self.record(.tooManyBytes)
             throw self.server.quotas.failure(shortage, of: .bytes, for: self.peer.quotaID)
         }
-        for resource in request.arguments.quotas {
-            do throws(APIFailure) {
-                try self.server.reserve(1, resource, for: self.peer)
-            } catch {
-                self.record(.tooManyWaits)
-                throw error
-            }
-            self.heldResources.append(resource)
+        for resource in request.arguments.quotas { try self.hold(resource) }
+    }
+
+    /// Reserves one unit of a resource until the work on the current request has ended.
+    func hold(_ resource: UserQuotas.Resource) throws(APIFailure) {
+        do throws(APIFailure) {
+            try self.server.reserve(1, resource, for: self.peer)
+        } catch {
+            self.record(.tooManyWaits)
+            throw error
         }
+        self.heldResources.append(resource)
     }
 
     private func releaseBodyBytes() {
@@ -363,7 +363,7 @@ final class APIConnection {
 
     private func releaseResources() {
         for resource in self.heldResources { self.server.release(1, resource, from: self.peer) }
-        (self.heldResources, self.body) = ([], [])
+        (self.heldResources, self.body, self.reference) = ([], [], nil)
         (self.headBytes, self.framingBytes) = (0, 0)
         guard self.chargedFramingBytes > 0 else { return }
         self.server.release(exchange(&self.chargedFramingBytes, with: 0), .bytes, from: self.peer)
@@ -375,13 +375,19 @@ final class APIConnection {
     ///
     /// It does nothing if the request already has a response or the client has disconnected.
     func respond(to requestID: UInt64, status: Int, _ bytes: [UInt8], contentType: String) {
-        if requestID == self.currentRequestID { self.releaseAbandoned() }
         guard requestID == self.currentRequestID, case .responding = self.phase else { return }
         self.writeResponse(status: status, bytes, type: contentType)
     }
 
-    /// Releases the quota of an abandoned request, after the handler has finished with it.
-    func releaseAbandoned() { self.abandoned.take()?.release() }
+    /// Leaves the quota of the current request with its handler, for which nobody waits any longer.
+    private func abandon() {
+        guard let reference = self.reference.take() else { return }
+        let isCharged = if case .responding = self.phase { self.page == nil } else { false }
+        let request = AbandonedRequest(
+            of: self.peer, at: self.server, resources: exchange(&self.heldResources, with: []),
+            bodyBytes: isCharged ? self.detachBodyCharge() : nil)
+        reference.abandoned = NIOLoopBound(request, eventLoop: self.server.loop)
+    }
 
     /// The query of the current request, if it is for a page and has no response yet.
     var pageQuery: [String: String]? {
@@ -623,6 +629,7 @@ final class APIConnection {
         guard case .responding(let request) = self.phase else { return self.close() }
         self.record(.noAnswer)
         self.isKeptAlive = false
+        self.abandon()
         self.cancelHandler?()
         // Canceling may have made the handler respond.
         if case .responding = self.phase { self.fail(request.timeoutFailure) }
@@ -661,11 +668,7 @@ final class APIConnection {
     ///
     /// Repeated calls have no effect.
     func tearDown() {
-        if case .responding = self.phase, self.page == nil {
-            self.abandoned = AbandonedRequest(
-                of: self.peer, at: self.server, bodyBytes: self.detachBodyCharge(),
-                wait: self.cancelHandler == nil ? self.requestedWait : .zero)
-        }
+        self.abandon()
         if case .streaming(let writer) = self.phase {
             self.server.release(writer.unsent.count, .bytes, from: self.peer)
             (writer.unsent, writer.refill) = ([], nil)

@@ -1,3 +1,4 @@
+package import HoldfastAPI
 package import HoldfastSpec
 
 /// Requests for the pages of the dashboard.
@@ -8,6 +9,13 @@ extension APIRequest {
     /// The visibility for a client of the unauthenticated `http` address, or `nil` for others.
     package var anonymousVisibility: HostConfiguration.AccessControl.Visibility? {
         self.connection.page?.visibility
+    }
+
+    /// Reserves one unit of a resource that only some uses of a page need, until the work on the request has ended.
+    ///
+    /// - Throws: ``APIFailure`` with status 503 if the user's quota is exhausted.
+    package func hold(_ resource: APILimits.Resource) throws(APIFailure) {
+        if self.isActive { try self.connection.hold(resource) }
     }
 
     /// Runs `work` in the time slice of the client's user, unless the request has ended by then.

@@ -15,6 +15,7 @@ package struct APIRequest<Body, Response> {
     let id: UInt64
     /// The body as it was received.
     package let bytes: [UInt8]
+    var reference = AbandonedRequest.Reference()
 
     /// The value of a path or query parameter of the endpoint.
     package subscript<Value>(parameter: Parameter<Value>) -> Value { self.arguments[parameter] }
@@ -47,6 +48,7 @@ package struct APIRequest<Body, Response> {
 
     /// Sends a complete response.
     package func respond(status: Int = 200, _ bytes: [UInt8], type: String) {
+        self.reference.abandoned?.value.release()
         self.connection.respond(to: self.id, status: status, bytes, contentType: type)
     }
 
@@ -66,7 +68,7 @@ extension APIRequest {
     package init(_ request: APIRequest<Any, Any>) {
         self.init(
             arguments: request.arguments, connection: request.connection, id: request.id,
-            bytes: request.bytes)
+            bytes: request.bytes, reference: request.reference)
     }
 }
 
@@ -150,8 +152,8 @@ extension APIRequest where Body: Decodable & Sendable {
         }.assumeIsolated().whenComplete { result in
             // Drop the request of a disconnected client, because it could overwrite newer changes.
             guard self.isActive else {
-                self.server.release(byteCount, .bytes, from: self.peer)
-                return self.connection.releaseAbandoned()
+                self.reference.abandoned?.value.release()
+                return self.server.release(byteCount, .bytes, from: self.peer)
             }
             self.connection.reattachBodyCharge(byteCount)
             finish(result)

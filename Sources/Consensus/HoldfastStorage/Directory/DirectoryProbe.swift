@@ -10,8 +10,16 @@ package struct DirectoryProbe: Sendable {
     private var files: [String: FileIdentity] = [:]
 
     /// Creates a probe, which also reads from the device if the directory has the store.
+    ///
+    /// It takes the right to list the directory from other users. One who never finishes a listing holds the
+    /// directory's lock, which looks like a hung disk.
     package init(_ directory: String, hasStore: Bool = false) {
         self.directory = directory
+        var status = stat()
+        if stat(directory, &status) == 0, status.st_uid == geteuid(), status.st_mode & S_IROTH != 0
+        {
+            chmod(directory, status.st_mode & 0o7777 & ~S_IROTH)
+        }
         self.store = hasStore ? open(directory + "/store.db", O_RDONLY | O_CLOEXEC) : -1
         for path in [directory + "/store.db", directory + "/store.db-wal"] where hasStore {
             self.files[path] = try? FileIdentity(of: path)

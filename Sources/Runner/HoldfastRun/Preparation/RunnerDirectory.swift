@@ -37,8 +37,12 @@ enum RunnerDirectory {
             userID: geteuid(), runtimeDirectory: plan.userRuntimeDirectory)
         {
             umask(0o022)
-            mkdir("/" + directory.fields(separatedBy: "/").dropLast().joined(separator: "/"), 0o755)
-            mkdir(directory, 0o755)
+            // A user who can list a directory can block every change in it.
+            if access(directory, F_OK) != 0 {
+                let parent = directory.fields(separatedBy: "/").dropLast().joined(separator: "/")
+                mkdir("/" + parent, 0o755)
+                mkdir(directory, 0o711)
+            }
             var status = stat()
             guard lstat(directory, &status) == 0, status.type == S_IFDIR,
                 status.st_uid == geteuid(), status.st_mode & 0o022 == 0

@@ -128,6 +128,38 @@ struct RequestFloodTests {
         #expect(server.requests(to: .getKey).count == 3)
     }
 
+    @Test(
+        "A request keeps its quota until its handler has responded or let go of it",
+        arguments: [true, false])
+    func abandonedWork(responds: Bool) throws {
+        var limits = APILimits()
+        limits.logStreams = .init(total: 2, perUser: 2, reserved: 0)
+        let server = try TestServer(limits: limits)
+        defer { server.stop() }
+        let pending = try server.withState {
+            NIOLoopBoundBox([APIRequest<Void, EventList>](), eventLoop: $0.server.loop)
+        }
+        server.override(.listEvents) { pending.value.append($0) }
+        let request = "GET /v1/events HTTP/1.1\r\nconnection: close\r\n\r\n"
+        for count in 1...2 {
+            try RawSocket(server.socket).transmit(request)
+            try server.waitUntil("a disconnect") { _ in
+                pending.value.count { !$0.isActive } == count
+            }
+        }
+        #expect(try Self.sendRequest(server.socket, request).hasPrefix("HTTP/1.1 503"))
+        let usage = try server.withState {
+            if responds {
+                pending.value[0].reply(.success(EventList(events: [])))
+            } else {
+                pending.value.removeFirst()
+            }
+            defer { pending.value = [] }
+            return $0.server.quotas.usage(of: .logStreams, by: getuid())
+        }
+        #expect(usage == 1)
+    }
+
     @Test("A client that stops reading a long list is disconnected")
     func unreadList() throws {
         var limits = APILimits()
