@@ -116,6 +116,7 @@ def script_phases():
         "shell": [script("pool", "Tests/Scripts/check-shell", EVERYTHING, ())],
         "swiftpm": [script("compute", "Tests/Scripts/check-swift-commands", EVERYDAY_TESTS, ())],
         "disks": [script("pool", f"Tests/Scripts/check-disk-errors {programs}")],
+        "logind": [script("pool", f"Tests/Scripts/check-login-sessions {programs}", MACHINES)],
         "interruptions": [
             script("pool", f"Tests/Scripts/check-interruptions {programs} builtin 60 && "
                            f"Tests/Scripts/check-interruptions {programs} postgresql 60", weight=STAGES["pool"])],
@@ -159,7 +160,7 @@ TEST_PHASES = {
     "postgresql": rf"^SmokeTests\.SmokeTests|^HoldfastEngineTests|EffectTests|{ON_POSTGRESQL}",
 }
 PHASES = ("package mutants models simulation fuzz sanitizer confined shell swiftpm components end-to-end chaos "
-          "etcd postgresql disks interruptions budgets install release limits manual interfaces").split()
+          "etcd postgresql disks logind interruptions budgets install release limits manual interfaces").split()
 
 
 def debian_packages(phase):
@@ -181,6 +182,7 @@ def debian_packages(phase):
         "etcd": tests + "etcd-server etcd-client",
         "postgresql": tests + "postgresql-15 pgbouncer",
         "disks": "e2fsprogs iproute2 python3-fusepy",
+        "logind": machines + "dbus libpam-systemd",
         "interruptions": "iproute2 postgresql-15 strace tini",
         "budgets": "valgrind",
         "install": machines + "curl nftables nginx-light rpm",

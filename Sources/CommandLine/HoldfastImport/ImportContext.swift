@@ -150,6 +150,7 @@ final class ImportContext {
             return
         }
         ImportRightsLimit.apply(to: &job, self)
+        job.replaceUserSwitch(on: self.options.host)
         job.key = self.uniqueKey(for: &job)
         job.noteSecrets()
         var single = [job]

@@ -178,7 +178,7 @@ static long connect_streams(const struct holdfast_launch *plan) {
     return result;
 }
 
-/* Resets the guard's OOM score, open-file limit and umask, and sets the rlimit tag. */
+/* Resets the guard's OOM score, open-file limit and umask, and sets the tags. */
 static long restore_limits(const struct holdfast_launch *plan) {
     long fd = call(SYS_openat, AT_FDCWD, (long)"/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC,
                    0, 0);
@@ -194,6 +194,7 @@ static long restore_limits(const struct holdfast_launch *plan) {
         locks[0] = plan->rlimit_tag;
         call(SYS_prlimit64, 0, RLIMIT_LOCKS, (long)locks, 0, 0);
     }
+    if (plan->timer_slack != 0) call(SYS_prctl, PR_SET_TIMERSLACK, (long)plan->timer_slack, 0, 0, 0);
     uint64_t files[2] = {plan->open_files_soft, plan->open_files_hard};
     long result = call(SYS_prlimit64, 0, 7 /* RLIMIT_NOFILE */, (long)files, 0, 0);
     call(SYS_umask, 022, 0, 0, 0, 0);

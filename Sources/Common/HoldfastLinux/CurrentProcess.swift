@@ -64,6 +64,11 @@ package enum CurrentProcess {
             .flatMap { $0.count > limit ? nil : $0 }
     }
 
+    /// Returns the first `count` children of another process's main thread.
+    package static func children(of processID: Int32, upTo count: Int) -> [Int32] {
+        ProcFile.processIDs(in: "/proc/\(processID)/task/\(processID)/children", upTo: count) ?? []
+    }
+
     /// Evicts the program's code pages, so that startup code does not stay resident.
     ///
     /// Call this before `lockMemory`.

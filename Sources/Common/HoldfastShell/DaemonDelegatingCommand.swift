@@ -6,7 +6,7 @@
 package struct DaemonDelegatingCommand: Hashable, Sendable {
     /// The kind of system that runs the delegated work.
     package enum Destination: Hashable, Sendable {
-        case containerRuntime, serviceManager, scheduler, remoteHost
+        case containerRuntime, serviceManager, scheduler, remoteHost, loginSession
     }
 
     /// The program and its subcommand, such as `docker run`.
@@ -20,8 +20,10 @@ package struct DaemonDelegatingCommand: Hashable, Sendable {
     /// - Parameter command: The program and its arguments.
     /// - Returns: The handoff, or `nil` if the command line shows none.
     package static func find(in command: [String]) -> DaemonDelegatingCommand? {
-        InvokedCommand.all(in: command).lazy.filter { !$0.isWrapper }
+        let invoked = InvokedCommand.all(in: command)
+        return invoked.lazy.filter { !$0.isWrapper }
             .compactMap { Self.match($0.name, at: $0.words[0], $0.words.dropFirst()) }.first
+            ?? invoked.lazy.compactMap(Self.loginSession).first
     }
 }
 
@@ -70,6 +72,25 @@ extension DaemonDelegatingCommand {
         "nomad": (.scheduler, ["run", "job run", "job dispatch", "alloc exec"]),
         "ssh": (.remoteHost, []),
     ]
+
+    /// Matches the commands for which `pam_systemd` moves the process to the cgroup of a new session.
+    private static func loginSession(_ command: InvokedCommand) -> DaemonDelegatingCommand? {
+        var client = command.name
+        switch client {
+        case "su", "runuser":
+            guard let call = UserSwitchCommand(command.words) else { return nil }
+            // On Debian, `su` opens a session even without a login shell.
+            guard call.isLogin || client == "su" else { return nil }
+            if call.isLogin { client += " -l" }
+        case "sudo":
+            var words = command.words.dropFirst()
+            let options = WrapperCommandSyntax.byName[client]?.popOptions(from: &words) ?? []
+            guard options.contains(where: { ["i", "login"].contains($0.name) }) else { return nil }
+            client += " -i"
+        default: return nil
+        }
+        return Self(client: client, destination: .loginSession)
+    }
 
     private static func match(
         _ program: String, at path: String, _ arguments: ArraySlice<String>
@@ -146,9 +167,11 @@ extension DaemonDelegatingCommand {
             case .serviceManager: "a service manager"
             case .scheduler: "another scheduler"
             case .remoteHost: "another machine"
+            case .loginSession: "a login session, outside the job's cgroup"
             }
         return "'\(self.client)' hands work to \(target). "
-            + "Holdfast cannot stop that work, so two copies can run at once."
+            + "Holdfast cannot \(self.destination == .loginSession ? "always " : "")stop that work, "
+            + "so two copies can run at once."
     }
 }
 
@@ -160,6 +183,7 @@ extension DaemonDelegatingCommand.Destination {
             case .containerRuntime: "run the image with the field 'container' in a jobs file"
             case .serviceManager, .scheduler: "run the program directly, in the foreground"
             case .remoteHost: "add that machine to the cluster and run the program there directly"
+            case .loginSession: "set the job's 'user', or use 'runuser -u USER --'"
             }
         return remedy
             + ". Otherwise, pass HOLDFAST_TOKEN to the work and make its storage reject older tokens."

@@ -108,6 +108,8 @@ final class GuardLoop {
     ///
     /// `nil` if there are none.
     var killsCheckedAt: ClockReading? = Clocks.read()
+    /// The time and the last slot of the latest search for processes outside their cgroups.
+    var strayCheck = (time: Clocks.read(), slot: -1)
     /// The stuck children that were last reported to the agent.
     var reportedStuck: [RunID] = []
     var badFrameCount: UInt64 = 0
@@ -181,6 +183,7 @@ final class GuardLoop {
             self.checkTimeouts()
             self.poll()
             self.checkForStuckChildren()
+            self.checkForStrays()
             self.verifyExits()
             self.verifyKills()
             if self.needsEscapeScan { self.reportEscapesOfFrozenRuns() }

@@ -28,6 +28,8 @@ package enum GuardEvent: Hashable, Sendable {
     case mainExited(slot: Int, RunExit.Status, isEmpty: Bool, orphanCount: UInt32 = 0)
     /// Only other processes remain of a run that waits for them. They are given with their names.
     case leftovers(slot: Int, [Int32: String], count: Int)
+    /// A process of a live run is outside the run's cgroup.
+    case strayFound(slot: Int, processID: Int32)
     /// The run's resource use was measured.
     ///
     /// Each value that is present replaces the previous one.

@@ -177,6 +177,7 @@ package struct GuardStateMachine: Hashable, Sendable {
             self.handleMainExited(slot, status, isEmpty: isEmpty, orphanCount, at: now)
         case .leftovers(let slot, let names, let count): self.handleLeftovers(slot, names, count)
         case .measured(let slot, let usage): self.handleMeasured(slot, usage)
+        case .strayFound(let slot, let processID): self.handleStray(slot, processID)
         case .untaggedProcessKilled: self.handleUntaggedProcessKilled()
         case .runner(let slot, let report): self.receive(report, from: slot, at: now)
         case .runnerClosed(let slot): self.handleRunnerClosed(slot, at: now)

@@ -76,6 +76,22 @@ struct DaemonDelegatingCommandTests {
         ])
     func harmless(script: String) { #expect(Self.client(inScript: script) == nil) }
 
+    @Test(
+        "A login session is found in each usual form",
+        arguments: [
+            ("su - app -c work", "su -l"), ("/bin/su -l app -c work", "su -l"),
+            ("su app -lc work", "su -l"), ("su -c work --login app", "su -l"),
+            ("su -s /bin/sh app -c work", "su"), ("echo work | su app", "su"),
+            ("runuser -l app -c work", "runuser -l"), ("nice runuser - app -c work", "runuser -l"),
+            ("sudo -iu app work", "sudo -i"), ("sudo -u app --login work", "sudo -i"),
+            ("cd /; sudo su - app -c work", "su -l"), ("runuser -u app -- ls -l -", nil),
+            ("runuser app -c 'ls -l'", nil), ("sudo -u app grep -i a", nil), ("su --help", nil),
+            ("bash -lc work", nil),
+        ])
+    func loginSessions(script: String, client: String?) {
+        #expect(Self.client(inScript: script) == client)
+    }
+
     @Test("Without a shell, an argument is never parsed as a script")
     func arguments() {
         #expect(DaemonDelegatingCommand.find(in: ["echo", "a", ";", "docker", "run"]) == nil)

@@ -293,7 +293,8 @@ struct GuardProcessTests: GuardSuite {
             // Neither the session nor a tag of these processes identifies their run.
             let spec = LaunchSpecs.shell(
                 "a",
-                "(env -i prlimit --locks=unlimited setsid sh -c 'sleep \(marker) & wait' &); "
+                "(env -i prlimit --locks=unlimited setsid sh -c "
+                    + "'echo 1000 >/proc/self/timerslack_ns; sleep \(marker) & wait' &); "
                     + "sleep 0.3; exit 5")
             try agent.send(.launch(spec))
             let exit = try agent.waitForExit(of: spec.name)

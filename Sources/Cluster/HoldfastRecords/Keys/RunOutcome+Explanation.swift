@@ -28,7 +28,7 @@ extension RunOutcome.Cause {
     private func text(_ termination: RunOutcome.Termination, _ details: RunDetails) -> String? {
         let name: String
         switch self {
-        case .spontaneous: return nil
+        case .spontaneous: return details.launchFailure == nil ? details.message : nil
         case .fenced where termination == .lost || termination == .neverStarted: return nil
         case .fenced: name = details.message == nil ? "host lost quorum" : "host lost its link"
         case .stopped: name = "stopped on request"

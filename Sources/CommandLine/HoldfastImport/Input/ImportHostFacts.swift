@@ -24,6 +24,8 @@ package struct ImportHostFacts: Sendable {
     var resolve: @Sendable (String) -> String? = { _ in nil }
     /// Returns the home directory of a user, or `nil` if the user does not exist.
     var home: @Sendable (String) -> String? = { _ in nil }
+    /// Returns the login shell of a user.
+    var shell: @Sendable (String) -> String? = { _ in nil }
 
     /// Returns the IDs of a user and of all groups of that user, or `nil` if the user is unknown.
     var account: @Sendable (String) -> (user: UInt32, groups: [UInt32])? = { _ in nil }
@@ -79,6 +81,7 @@ package struct ImportHostFacts: Sendable {
                 String(cString: $0.pointee.pw_dir)
             }
         }
+        host.shell = { getpwnam($0).map { String(cString: $0.pointee.pw_shell) } }
         host.workingDirectory = host.resolve(".") ?? "/"
         host.hostName = host.firstLine(of: "/proc/sys/kernel/hostname") ?? host.hostName
         // Without /etc/localtime, the C library uses UTC.

@@ -171,6 +171,7 @@ struct holdfast_launch {
     int cgroup_procs;           /* an open cgroup.procs for the child to move itself, or -1 */
     uint64_t open_files_soft, open_files_hard;
     uint64_t rlimit_tag;        /* becomes the soft RLIMIT_LOCKS; 0 leaves it unchanged */
+    uint64_t timer_slack;       /* in nanoseconds; 0 leaves it unchanged */
     /* The launch deadline, in nanoseconds of CLOCK_BOOTTIME and CLOCK_MONOTONIC_RAW. */
     int64_t deadline_boot, deadline_raw;
     /* A mapped vmclock page, or NULL. The launch fails if it differs from `vmclock_seen`. */

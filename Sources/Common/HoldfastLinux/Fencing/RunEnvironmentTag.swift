@@ -40,6 +40,14 @@ package struct RunEnvironmentTag: Hashable, Sendable {
         self.rlimitValue | UInt64(UInt32(bitPattern: number)) << 32 & Self.launchBits
     }
 
+    /// Returns the timer slack for the processes of one launch, in nanoseconds.
+    ///
+    /// It is a little above the default of 50 µs, and survives a login session, which resets both forms of the tag.
+    /// It is too short to identify a guard, and repeats after 8,192 launches.
+    package static func timerSlack(launch number: Int32) -> UInt64 {
+        50_001 + 2 * UInt64(UInt32(bitPattern: number) % 8192)
+    }
+
     /// Returns whether a soft `RLIMIT_LOCKS` is this guard's tag, of any launch.
     func matches(rlimit value: UInt64) -> Bool {
         self.rlimitValue != 0 && value & ~Self.launchBits == self.rlimitValue

@@ -431,6 +431,21 @@ final class CgroupContainment: ContainmentStrategy {
             + self.escapedProcesses.processes(child)
     }
 
+    func findStray(of child: SupervisedProcessTree) -> Int32? {
+        var queue = [child.processID][...]
+        for _ in 0..<8 {
+            guard let pid = queue.popFirst() else { break }
+            // A process that is exiting may already have left its cgroup.
+            if CgroupPath.isProcess(pid, under: self.runsPath, name: child.cgroup.name) == false,
+                !ProcStat.isDying(pid)
+            {
+                return pid
+            }
+            queue += CurrentProcess.children(of: pid, upTo: 8)
+        }
+        return nil
+    }
+
     func takeKilledOrphan() -> Int32? { self.escapedProcesses.takeKilledOrphan() }
 
     func checkForEscapes() { self.escapedProcesses.checkOrphans() }

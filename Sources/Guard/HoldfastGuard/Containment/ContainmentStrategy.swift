@@ -62,6 +62,8 @@ protocol ContainmentStrategy: AnyObject {
     func isHalted(_ child: SupervisedProcessTree) -> Bool
     /// Returns the IDs of the live processes in the child's tree.
     func processes(_ child: SupervisedProcessTree) -> [Int32]
+    /// Returns a process that is outside the child's cgroup, from a small sample of the main process's descendants.
+    func findStray(of child: SupervisedProcessTree) -> Int32?
     /// Looks for processes outside their cgroups.
     ///
     /// Afterward, `escapeStatus(of:)` is valid for every run whose cgroup was empty before this

@@ -5,7 +5,7 @@ import HoldfastLinux
 /// Tracks process trees by scanning /proc, on hosts without writable cgroups.
 ///
 /// In the class `subreaper`, the guard adopts orphans. An orphan is assigned to a run by its
-/// process session or by either form of its tag. An orphan with none of these is killed and
+/// process session, by either form of its tag, or by its timer slack. An orphan with none of these is killed and
 /// reported, and no run counts as finished until it is gone. Processes in the guard's own session are
 /// exempt, because they were started before this process executed the guard. In the class `group`,
 /// only the process group is tracked.
@@ -265,6 +265,8 @@ final class ProcScanContainment: ContainmentStrategy {
             || CurrentProcess.session(of: processID) == self.guardSession
     }
 
+    func findStray(of child: SupervisedProcessTree) -> Int32? { nil }
+
     func checkForEscapes() {}
 
     func escapeStatus(of child: SupervisedProcessTree) -> CgroupEscapeStatus {
@@ -386,6 +388,14 @@ final class ProcScanContainment: ContainmentStrategy {
         }
         if let sessionLaunch { return sessionLaunch }
         if process.isExcluded { return nil }
+        let slack = ProcFile.text(of: "/proc/\(process.processID)/timerslack_ns", limit: 32)
+        let candidates = self.launches.values.filter {
+            slack == "\(RunEnvironmentTag.timerSlack(launch: $0))\n"
+        }
+        if candidates.count == 1 {
+            self.orphanTags[process.processID] = (candidates[0], process.session)
+            return candidates[0]
+        }
         // Fail closed by killing a process that cannot be assigned to a run. The guard then adopts
         // its children and classifies them.
         guard !process.isDead else { return Self.anyRun }

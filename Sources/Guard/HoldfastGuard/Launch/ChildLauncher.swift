@@ -124,6 +124,7 @@ package final class ChildLauncher {
     ///   - extraEnvironment: An additional environment entry.
     ///   - runner: The runner to execute. Its environment is only `extraEnvironment`.
     ///   - rlimitTag: The child's `RunEnvironmentTag.rlimitValue`, or 0 for none.
+    ///   - timerSlack: The child's timer slack in nanoseconds, or 0 to inherit it.
     ///   - deadline: The time from which the child must not execute its command.
     ///   - clock: The child does not execute its command if this clock was disrupted since its last
     ///     reading.
@@ -132,10 +133,11 @@ package final class ChildLauncher {
     package func start(
         _ spec: LaunchSpec, in placement: CgroupPlacement, output: OwnedDescriptor,
         extraEnvironment: String? = nil, runner: Runner? = nil, rlimitTag: UInt64 = 0,
+        timerSlack: UInt64 = 0,
         before deadline: ClockReading, watching clock: VMPauseAndCloneDetector? = nil
     ) throws(Failure) -> LaunchedChild {
         var plan = self.plan(spec, in: placement, before: deadline)
-        plan.rlimit_tag = rlimitTag
+        (plan.rlimit_tag, plan.timer_slack) = (rlimitTag, timerSlack)
         plan.vmclock = clock?.page
         if let seen = clock?.last {
             plan.vmclock_seen = holdfast_vmclock(

@@ -151,7 +151,8 @@ extension GuardLoop {
         return try self.launcher.start(
             spec, in: placement, output: output,
             extraEnvironment: self.strategy.environmentTag(cgroup), runner: runner,
-            rlimitTag: self.tag.rlimitValue(launch: cgroup.launchNumber), before: deadline,
+            rlimitTag: self.tag.rlimitValue(launch: cgroup.launchNumber),
+            timerSlack: RunEnvironmentTag.timerSlack(launch: cgroup.launchNumber), before: deadline,
             watching: self.vmClock)
     }
 

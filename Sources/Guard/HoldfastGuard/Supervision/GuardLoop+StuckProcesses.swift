@@ -36,6 +36,26 @@ extension GuardLoop {
                 .leftovers(slot: slot, names, count: processes.count), at: Clocks.read()))
     }
 
+    /// Looks for a process outside its cgroup in the next two runs, at most once per `killCheckPeriod`.
+    ///
+    /// It has no timer, because every renewal of the lease wakes the loop.
+    func checkForStrays() {
+        let now = Clocks.read()
+        guard now.holderElapsed(since: self.strayCheck.time) >= Self.killCheckPeriod else { return }
+        self.strayCheck.time = now
+        var remaining = 2
+        for _ in self.children.indices where remaining > 0 {
+            let slot = (self.strayCheck.slot + 1) % self.children.count
+            self.strayCheck.slot = slot
+            guard let child = self.children[slot], child.attachment == nil, child.launch == nil,
+                !child.hasExited
+            else { continue }
+            remaining -= 1
+            guard let pid = self.strategy.findStray(of: child) else { continue }
+            self.perform(self.machine.receive(.strayFound(slot: slot, processID: pid), at: now))
+        }
+    }
+
     /// Reports the list of stuck children if it has changed.
     ///
     /// It checks at most once per `killCheckPeriod`.

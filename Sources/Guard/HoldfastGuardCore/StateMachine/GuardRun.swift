@@ -181,6 +181,15 @@ struct GuardRun: Hashable, Sendable {
             status: status, duration: max(.zero, now.holderElapsed(since: self.launchedAt)))
     }
 
+    static let strayText =
+        "has left the job's cgroup, so it would outlive the guard and two copies could run; "
+        + "set 'user' instead of starting a login session"
+
+    /// The run's status, if that reports a process outside its cgroup.
+    var strayWarning: String? {
+        self.runner?.status?.text.flatMap { $0.hasSuffix(Self.strayText) ? $0 : nil }
+    }
+
     /// The exit to report for the run, or `nil` while its main process is running.
     var exit: RunExit? {
         guard let mainExit = self.mainExit else { return nil }
@@ -195,6 +204,13 @@ struct GuardRun: Hashable, Sendable {
         if self.ranOutOfMemory, self.cause.isJobFailure || self.cause == .natural && mayHaveFailed {
             exit.cause = .outOfMemory
             (exit.details.message, exit.details.lastLine) = (nil, nil)
+        } else if self.cause == .natural, self.waitsForOrphans,
+            self.details.wasUntaggedProcessKilled
+        {
+            exit.cause = .daemonExited
+        } else if self.cause == .natural, self.strayWarning != nil {
+            // The job can imitate a status, so the text is not copied.
+            exit.details.message = "a process " + Self.strayText
         }
         return exit
     }

@@ -74,17 +74,29 @@ extension GuardStateMachine {
     mutating func handleLeftovers(_ slot: Int, _ names: [Int32: String], _ count: Int)
         -> [GuardEffect]
     {
-        guard self.waitsForLeftovers(slot), let run = self.run(in: slot),
-            let first = names.keys.min()
-        else { return [] }
+        guard self.waitsForLeftovers(slot), let first = names.keys.min() else { return [] }
         let list =
             names.sorted { $0.key < $1.key }.map { "\($1) (pid \($0))" }.joined(separator: ", ")
             + (count > names.count ? " and \(count - names.count) more" : "")
         let text =
             "the command has exited, and the run waits for what it left behind: \(list); "
             + "set 'leftovers: stop' to end such processes"
+        return self.setStatus(text, in: slot, processID: first)
+    }
+
+    /// Makes the status of a run say that it has lost a process from its cgroup.
+    mutating func handleStray(_ slot: Int, _ processID: Int32) -> [GuardEffect] {
+        guard let run = self.run(in: slot), run.strayWarning == nil else { return [] }
+        return self.setStatus(
+            "process \(processID) " + GuardRun.strayText, in: slot,
+            processID: run.runner?.status?.processID ?? run.processID)
+    }
+
+    private mutating func setStatus(_ text: String, in slot: Int, processID: Int32) -> [GuardEffect]
+    {
+        guard let run = self.run(in: slot) else { return [] }
         let status = RunStatus(
-            processID: first, isReady: run.isReady, text: RunDetails.truncated(text))
+            processID: processID, isReady: run.isReady, text: RunDetails.truncated(text))
         guard status != run.runner?.status else { return [] }
         // The status is kept there for the next agent, also if the run never had a runner.
         var runner = run.runner ?? RunnerState(stage: .closed)
