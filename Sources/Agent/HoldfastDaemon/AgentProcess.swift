@@ -4,6 +4,7 @@ import HoldfastCore
 import HoldfastLinux
 import HoldfastListeners
 import HoldfastProcesses
+import HoldfastServer
 import HoldfastSpec
 import HoldfastStorage
 import HoldfastSystem
@@ -32,7 +33,10 @@ package enum AgentProcess {
             return Self.report(error)
         }
         // A change of the user would cancel the request.
-        if exitWithParent { CurrentProcess.exitWithParent(parent) }
+        if exitWithParent {
+            CurrentProcess.exitWithParent(parent)
+            ClientConfinement.compareWithParent()
+        }
         // A re-exec through /proc/self/exe names the process "exe".
         holdfast_set_process_name("holdfastd")
         signal(SIGPIPE, SIG_IGN)

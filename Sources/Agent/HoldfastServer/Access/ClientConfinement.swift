@@ -1,5 +1,6 @@
 internal import CHoldfastLinux
 internal import Glibc
+internal import Synchronization
 
 /// Recognizes a client that runs in a container or a sandbox.
 ///
@@ -9,8 +10,15 @@ package enum ClientConfinement {
     private static let sysAdmin: UInt64 = 1 << 21
     private static let ownLevel = Self.field("NSpid", in: Self.read("self/status")).count
     private static let ownUserMap = Self.read("self/uid_map")
-    /// Whether any process has `CAP_SYS_ADMIN`, which none has if the agent runs in a container.
-    private static let hostHasSysAdmin = Self.hasSysAdmin("CapBnd", Self.read("1/status"))
+    private static let reference = Atomic<Int32>(1)
+    /// Whether an unconfined process has `CAP_SYS_ADMIN`, which none has if the agent runs in a container.
+    private static let hostHasSysAdmin = Self.hasSysAdmin(
+        "CapBnd", Self.read("\(Self.reference.load(ordering: .relaxed))/status"))
+
+    /// Makes the parent process the standard for an unconfined client, instead of process 1.
+    ///
+    /// A sandbox that shares the host's process IDs does not contain process 1. Call this before the first client connects.
+    package static func compareWithParent() { Self.reference.store(getppid(), ordering: .relaxed) }
 
     /// Returns whether the peer of a Unix socket is in another PID or user namespace, or has lost
     /// `CAP_SYS_ADMIN`.
