@@ -355,6 +355,7 @@ struct KeyDocumentBuilder {
             return self.unheldState(key, record, timer, nextTick)
         }
         if self.cache.isClosed(holder.session) {
+            if let hold = self.cache.holdReason { return (.pending, hold) }
             return (.pending, "host \(holder.session.host) is down; waiting for failover")
         }
         if let quorumLoss = self.quorumLossState(
@@ -431,7 +432,8 @@ struct KeyDocumentBuilder {
             return (.backoff, self.prefixingFailure(key, record, KeyDocument.backoffReason))
         case .dependency:
             return (waiting, self.cache.unmetDependency(of: key, record, at: self.time)?.text)
-        case .placement: return (.pending, "waiting for a host to start the job")
+        case .placement:
+            return (.pending, self.cache.holdReason ?? "waiting for a host to start the job")
         case .nextTick, .noMatchingHost:
             let next = nextTick.map {
                 "next tick in \(DurationFormat.format(.seconds(Int64(max(0, $0).rounded(.up)))))"

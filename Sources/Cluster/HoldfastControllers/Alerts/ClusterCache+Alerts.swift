@@ -5,9 +5,14 @@ package import HoldfastRecords
 
 /// Finds the problems of jobs, for alerts and for status output.
 extension ClusterCache {
+    /// The reason that is given for all waiting work while the cluster is on hold (R13).
+    package var holdReason: String? {
+        self.health.isOnHold ? "the restored cluster is on hold; see 'holdfast status'" : nil
+    }
+
     /// Returns the reason that is given for work that no available host can do.
     package func noHostReason(_ placement: Placement) -> String {
-        if self.health.isOnHold { return "the restored cluster is on hold; see 'holdfast status'" }
+        if let reason = self.holdReason { return reason }
         let drained = self.servers {
             $0.isOpen && $1?.isDrained(at: self.health.clusterTime) == true
         }

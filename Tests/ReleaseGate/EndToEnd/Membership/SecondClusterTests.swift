@@ -41,7 +41,8 @@ extension EndToEndTests {
                 for host in [new, joiner] {
                     try cluster.retryUntilSuccess(Self.reports("on-hold"), at: host)
                 }
-                try cluster.expectCommand("holdfast show web", at: joiner, prints: "on hold")
+                try cluster.expectCommand(
+                    "holdfast show web", at: joiner, status: 3, prints: "on hold")
                 try cluster.expectCommand(
                     "holdfast recover --name test", at: joiner, status: 75, prints: old.address)
                 MonotonicClock.sleep(3)
@@ -53,7 +54,7 @@ extension EndToEndTests {
                     "for kind in web tick task; do grep \"$kind h[23]\" log || exit; done; holdfast status",
                     at: new)
                 try cluster.expectCommand(
-                    "holdfast history tick -n 1000", at: new, prints: "unknown")
+                    "holdfast history tick", at: new, prints: "unknown")
             }
         }
 
