@@ -62,7 +62,7 @@ struct ContainerFieldTests {
         arguments: [
             ("container: {}", "requires 'image'"),
             ("container: --privileged", "not an image name"),
-            ("container: {image: a, volumes: ['data:/data']}", "named volumes"),
+            ("container: {image: a, volumes: ['data:/data']}", "named volume"),
             ("container: {image: a, volumes: ['/a:/a:suid']}", "invalid options"),
             ("container: {image: a, volumes: ['/a:/c', '/b:/c']}", "two volumes"),
             ("container: {image: a, ports: ['0:80']}", "is not valid"),

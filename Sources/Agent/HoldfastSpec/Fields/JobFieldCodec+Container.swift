@@ -15,6 +15,7 @@ extension JobFieldCodec {
         "env_file": .notApplicable("set 'env_file' on the job, beside 'container'"),
         "network": .notApplicable(
             "a container uses the host's network, or a private one if it has 'ports'"),
+        "healthcheck": .notApplicable("set 'health' on the job; its probes run on the host"),
         "privileged": .notApplicable("a privileged container could leave the job's cgroup"),
     ]
 
@@ -136,14 +137,17 @@ extension DiagnosticCollector {
             self.report(
                 text.position,
                 "the volume \(quoted(text.value)) is not two absolute paths, such as "
-                    + "/srv/data:/data or /srv/www:/www:ro; named volumes are not supported")
+                    + "/srv/data:/data or /srv/www:/www:ro; instead of a named volume, create a directory on every host"
+            )
             return nil
         }
         let options = parts.dropFirst(2).flatMap { $0.split(separator: ",") }.map(String.init)
         guard options.count <= 2, options.allSatisfy(["ro", "rw", "z", "Z"].contains) else {
             self.report(
                 text.position,
-                "the volume \(quoted(text.value)) has invalid options; use ro or rw, and z or Z")
+                "the volume \(quoted(text.value)) has invalid options; use ro or rw, and z or Z"
+                    + (options.contains("U")
+                        ? ". Instead of U, run 'podman unshare chown' as the job's user" : ""))
             return nil
         }
         return JobContainer.Volume(source: parts[0], destination: parts[1], options: options)

@@ -50,7 +50,8 @@ extension EndToEndTests {
             try Cluster.runFormed(Cluster.Options(size: 2)) { cluster in
                 let host = cluster.hosts[0]
                 let (command, _) = cluster.recorder("db")
-                try cluster.apply("  db: {command: \(command), prefer: {host: \(host.name)}}\n")
+                try cluster.apply(
+                    "  db: {command: \(command), hosts: {prefer: {host: \(host.name)}}}\n")
                 let run = try cluster.waitUntilRunning("db")
                 try cluster.expectCommand(
                     "cd \(host.directory)/logs && yes \"$(tail -n 1 events)\" | head -n 5000 >events.1"
