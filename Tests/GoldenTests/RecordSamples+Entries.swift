@@ -67,6 +67,11 @@ extension RecordSamples {
         return [EncodedSample("unchecked-peers", peers, peers.bytes, UncheckedPeers.init(bytes:))]
     }
 
+    func provenRemoval() -> [EncodedSample] {
+        let proof = ProvenRemoval(cluster: self.identifier, member: self.host, isByRecovery: true)
+        return [EncodedSample("proven-removal", proof, proof.bytes, ProvenRemoval.init(bytes:))]
+    }
+
     func runHistories() throws -> [EncodedSample] {
         var runs = RunHistoryRecord()
         runs.add([self.runOutcome(token: 5), self.runOutcome(.lost, token: 6)])

@@ -88,12 +88,15 @@ extension RecordSamples {
             cluster: self.identifier, name: "prod", host: self.host, release: "1.2.3",
             createdAt: self.time(0), maxLeaseDuration: .seconds(6),
             desiredVoterCount: 5, replacementDelay: .seconds(60))
+        var (other, withAddresses) = (BackupWriter(), head)
+        withAddresses.addresses = ["10.0.0.1:7411"]
         let row = BackupFile.Row(
             register: .key(self.key), counter: 5, incarnation: 77, value: [1, 2, 3])
         return [
             EncodedSample("head", writer.encodeHeader(head)),
             EncodedSample("rows", writer.encodeRows([row])),
             EncodedSample("end", writer.encodeEnd()),
+            EncodedSample("head-with-addresses", other.encodeHeader(withAddresses)),
         ]
     }
 

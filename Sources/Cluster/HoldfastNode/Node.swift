@@ -224,6 +224,11 @@ package struct Node: ~Copyable, Sendable {
         self.externalStore = ExternalStore(
             settings: settings, restoring: durable, engine: self.membership.configuration?.engine)
         self.storedVMGeneration = durable.vmGeneration
+        // mutant m20RemovalIsPersisted: false
+        if let removal = durable.removal, removal.cluster == self.membership.configuration?.cluster
+        {
+            self.refusals.restore(removal)
+        }
         // mutant m4CloneIsRemembered: false
         if durable.isCloned {
             self.cloneState = .marked

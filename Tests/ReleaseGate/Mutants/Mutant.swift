@@ -621,6 +621,8 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case m20UnknownIsNotRemoved
     /// A host continues although a member proves that it was removed or cloned.
     case m20RefusedHostStops
+    /// A host forgets the proof of its removal when its agent restarts.
+    case m20RemovalIsPersisted
     /// A host that a second cluster refuses does not report it.
     case m21DialerReports
     /// A host that refuses a member of a second cluster does not report it.

@@ -114,6 +114,7 @@ extension MutationTest {
         Self.randomized(.partitions, .c2RecordsAreScanned, violates: [.liveness]),
         Self.randomized(.twins, .d4NonVotersAreAsked, violates: [.rollbackIsDetected]),
         Self.randomized(.twins, .d4LatePeerChecksDisk, violates: [.rollbackIsDetected]),
+        Self.randomized(.twins, .m20RemovalIsPersisted, violates: [.secondSideIsReported]),
         Self.randomized(.twins, .d4UncheckedPeersArePersisted, violates: [.rollbackIsDetected]),
         Self.randomized(
             .twins, .m20UnknownIsNotRemoved, violates: [.newestCopyIsKept, .secondSideIsReported]),

@@ -105,11 +105,15 @@ final class BackupOperation {
         return cache.configuration.map { configuration in
             // The sole voter of an external store is no choice that another engine should inherit.
             let voterCount = configuration.engine == .builtin ? configuration.desiredVoterCount : 3
-            return BackupFile.Header(
+            var header = BackupFile.Header(
                 cluster: configuration.cluster, name: configuration.name, host: hostInfo.host,
                 release: hostInfo.version, createdAt: cache.clusterTime(at: NodeDriver.now()),
                 maxLeaseDuration: longestLease, desiredVoterCount: voterCount,
                 replacementDelay: configuration.replacementDelay)
+            header.addresses = Array(
+                cache.hostRecords.values.filter(\.isMember).map(\.address).sorted()
+                    .prefix(BackupFile.Header.addressLimit))
+            return header
         }
     }
 }

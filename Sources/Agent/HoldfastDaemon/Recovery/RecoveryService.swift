@@ -138,6 +138,7 @@ final class RecoveryService {
             if let refusal = self.cache.health.refusal {
                 return completion(.failure(self.failure(refusal, Self.recoverFailureSummary)))
             }
+            let wasOnHold = self.cache.health.isOnHold
             let survivors = self.cache.hosts.filter { !hosts.contains($0) && $0 != self.node.host }
             self.request(.recover(lost: hosts, above: above), Self.recoverFailureSummary) {
                 failure in
@@ -146,7 +147,11 @@ final class RecoveryService {
                     let wait = DurationFormat.format(
                         .seconds(Int(self.startDelay.inSeconds.rounded(.up))))
                     let without = hosts.isEmpty ? "" : " without \(Self.list(hosts))"
-                    var summary = "Recovered \(cluster)\(without). Jobs start in \(wait)"
+                    var summary =
+                        "Recovered \(cluster)\(without). "
+                        + (wasOnHold
+                            ? "It stays on hold until you run 'holdfast recover' without --lost"
+                            : "Jobs start in \(wait)")
                     if !survivors.isEmpty {
                         let verb = survivors.count == 1 ? "rejoins" : "rejoin"
                         summary += ". \(Self.list(survivors)) \(verb) automatically"
@@ -294,6 +299,7 @@ final class RecoveryService {
         var options = RestoreOptions(
             longestLease: head.maxLeaseDuration, takenAt: head.createdAt, above: above)
         options.rowCount = self.reader.map { Int($0.rowCount) }
+        options.addresses = head.addresses
         options.targetVoterCount = head.desiredVoterCount
         options.replacementDelay = head.replacementDelay
         let source =

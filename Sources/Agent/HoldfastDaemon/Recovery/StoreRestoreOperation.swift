@@ -29,6 +29,7 @@ final class StoreRestoreOperation {
     /// The record of the old voter's host, and the addresses at which it was last known.
     private var voterRecord: HostRecord?
     private var voterAddresses: Set<String> = []
+    private var memberAddresses: [String] = []
     private var rowCount = 0
     private var checksum: UInt64 = 0
     private var longestLease: Duration
@@ -74,6 +75,12 @@ final class StoreRestoreOperation {
                     "a row has an unknown format", next: "upgrade this host", .badData)
             }
             for row in all { self.findVoter(in: row) }
+            for row in all where row.register.bucket == RegisterID.hostBucket {
+                guard case .present(let record) = Stored<HostRecord>(row.accepted.value),
+                    record.isMember
+                else { continue }
+                self.memberAddresses.append(record.address)
+            }
             let rows = all.filter(\.register.isBackedUp)
             if let row = all.first(where: { !$0.register.isReadable($0.accepted.value) }) {
                 let failure = APIFailure.unreadable(Self.failureSummary, row.register)
@@ -155,6 +162,7 @@ final class StoreRestoreOperation {
             longestLease: self.longestLease, takenAt: self.newestTime,
             above: above.map { max($0, ceiling) })
         (options.rowCount, options.isFromStore) = (self.rowCount, true)
+        options.addresses = self.memberAddresses
         return options
     }
 

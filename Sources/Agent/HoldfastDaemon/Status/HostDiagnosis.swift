@@ -258,9 +258,11 @@ package struct HostDiagnosis {
         guard self.isOnHold, !self.isRemoved else { return nil }
         return (
             "\(self.clusterName) was restored and is on hold, so it starts no job, tick, task or alert",
-            "once every host of the old cluster has stopped permanently, run 'holdfast recover'. If "
-                + "this is a rehearsal, inspect the data, and end it with 'holdfast leave --destroy "
-                + "\(shell: self.clusterName)'."
+            "once every host of the old cluster has stopped permanently, run 'holdfast recover'."
+                // On an external store, the restore may have taken over the only copy of the data.
+                + (self.status.configuration?.engine == .builtin
+                    ? " If this is a rehearsal, inspect the data, and end it with 'holdfast leave --destroy "
+                        + "\(shell: self.clusterName)'." : "")
         )
     }
 
@@ -389,7 +391,8 @@ package struct HostDiagnosis {
             return (
                 "the quorum cannot return: the data on \(Self.list(rolledBack)) was rolled back",
                 survivor.map {
-                    "stop holdfastd on \(Self.list(rolledBack)), then run \(recover) on \($0). "
+                    "if a copy of a disk was started beside its original, only stop that copy. Otherwise "
+                        + "stop holdfastd on \(Self.list(rolledBack)), then run \(recover) on \($0). "
                         + "Start the stopped hosts again and run 'holdfast leave' on each. "
                         + "That sets their data aside, with any changes that they have accepted since the rollback. "
                         + "To continue with that data instead, see --adopt-data in holdfastd(8). "

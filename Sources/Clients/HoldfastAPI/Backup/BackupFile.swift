@@ -45,6 +45,21 @@ package enum BackupFile {
         ///
         /// `nil` disables replacement.
         package var replacementDelay: Duration?
+        /// The addresses with which the members joined, at most `addressLimit`.
+        package var addresses: [String] = []
+
+        package static let addressLimit = 200
+        fileprivate static let trailingFields: [OptionalFieldCodec<Header>] = [
+            .init(
+                128,
+                .list(
+                    of: ByteCodec<String> {
+                        $0.write($1)
+                    } read: { (r) throws(WireFormatError) in
+                        try r.text(limit: Limits.textBytes)
+                    }, limit: Self.addressLimit), default: [], get: { $0.addresses },
+                set: { $0.addresses = $1 })
+        ]
 
         package init(
             cluster: ClusterID, name: String, host: HostName, release: String, createdAt: WallTime,
@@ -89,6 +104,7 @@ extension ByteWriter {
         self.write(header.maxLeaseDuration)
         self.write(UInt8(clamping: header.desiredVoterCount))
         self.write(header.replacementDelay) { $0.write($1) }
+        self.write(trailing: BackupFile.Header.trailingFields, of: header)
     }
 
     mutating func write(_ row: BackupFile.Row) {
@@ -102,7 +118,7 @@ extension ByteWriter {
 
 extension ByteReader {
     mutating func backupHeader() throws(WireFormatError) -> BackupFile.Header {
-        BackupFile.Header(
+        let header = BackupFile.Header(
             cluster: try self.identifier(), name: try self.text(limit: Limits.textBytes),
             host: try self.hostName(), release: try self.text(limit: Limits.textBytes),
             createdAt: try self.wallTime(), maxLeaseDuration: try self.leaseDuration(),
@@ -111,6 +127,7 @@ extension ByteReader {
                 try r.configuredDuration()
             }
         )
+        return try self.read(trailing: BackupFile.Header.trailingFields, into: header)
     }
 
     mutating func backupRow() throws(WireFormatError) -> BackupFile.Row {

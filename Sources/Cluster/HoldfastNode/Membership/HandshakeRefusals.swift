@@ -1,4 +1,5 @@
 import HoldfastCore
+import HoldfastPaxos
 import HoldfastSessions
 
 /// The evidence from refused handshakes that this host is no member, or that a second cluster runs (M20, M21).
@@ -34,6 +35,8 @@ struct HandshakeRefusals: Sendable {
     private var streaks: [Subject: (since: ClockReading, latest: ClockReading)] = [:]
     /// The members that refuse this host as removed, until each accepts it.
     private(set) var removals: [HostName: Removal] = [:]
+    /// The proof that the data directory has.
+    var stored: ProvenRemoval?
     /// The heartbeat interval, in which the other durations are measured.
     private var interval = Duration.seconds(1)
 
@@ -42,6 +45,11 @@ struct HandshakeRefusals: Sendable {
 
     mutating func recordRemoval(_ removal: Removal, by host: HostName) {
         self.removals[host] = removal
+    }
+
+    mutating func restore(_ removal: ProvenRemoval) {
+        self.stored = removal
+        self.removals[removal.member] = Removal(isProven: true, isByRecovery: removal.isByRecovery)
     }
 
     mutating func record(

@@ -65,7 +65,19 @@ extension Node {
             // mutant m21RefuserReports: false
             if local.isSeparate(fromDialer: remote) { record(.secondCluster, host) }
         }
+        self.storeRemoval(from: local.cluster)
         self.updateExclusion()
+    }
+
+    /// Stores a proof of the removal, because its member may be down when the next agent starts.
+    private mutating func storeRemoval(from cluster: ClusterID) {
+        let proof = self.refusals.removals.filter(\.value.isProven).min { $0.key < $1.key }.map {
+            ProvenRemoval(cluster: cluster, member: $0, isByRecovery: $1.isByRecovery)
+        }
+        // A recovery on this side must not renew the proof of a member that it has declared lost.
+        guard proof?.member != self.refusals.stored?.member else { return }
+        self.refusals.stored = proof
+        self.write([.removal(proof)], number: self.acceptor.nextWrite())
     }
 
     /// Stops or resumes the votes, heartbeats and launches of this host.

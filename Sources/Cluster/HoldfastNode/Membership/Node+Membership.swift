@@ -136,7 +136,7 @@ extension Node {
             guard options.rowCount ?? self.acceptor.count == self.acceptor.count else {
                 return self.refuse(id, .busy)
             }
-            self.storeHold(below: base)
+            self.storeHold(below: base, options.addresses)
             return self.createOnEngine(configuration, id, replacesHead: options.isFromStore)
         }
         self.clearRows()

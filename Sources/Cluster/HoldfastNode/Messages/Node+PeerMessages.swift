@@ -161,7 +161,10 @@ extension Node {
                 }
             default: break
             }
-            self.outbox.send(.removed(since: since), to: host)
+            // The message would reach the successor of a replaced directory, which the handshake informs (M20).
+            if self.membership.acceptor(of: host) == envelope.acceptor {
+                self.outbox.send(.removed(since: since), to: host)
+            }
             self.recordRejection(
                 of: host, "rejecting messages from \(host): it was removed from this cluster")
         case .unknown:

@@ -27,9 +27,10 @@ extension Node {
     /// Adds the hold to the rows of a backup, before they become a cluster.
     ///
     /// `base` is above the counter of every row.
-    mutating func storeHold(below base: Token) {
+    mutating func storeHold(below base: Token, _ members: [String]) {
         let register = RestoreHold.entry.register
-        var addresses = Self.sessions(of: self.acceptor).values.compactMap { $0.details?.address }
+        var addresses =
+            members + Self.sessions(of: self.acceptor).values.compactMap { $0.details?.address }
         // The backup may be of a cluster that was itself on hold.
         if case .present(let earlier) = Self.hold(in: self.acceptor.read(register).accepted),
             earlier.releasedAt == nil

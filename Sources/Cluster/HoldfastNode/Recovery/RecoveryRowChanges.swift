@@ -117,6 +117,8 @@ package struct RestoreOptions: Equatable, Sendable {
     package var rowCount: Int?
     /// Whether the rows come from the external store, whose head is marked as restored.
     package var isFromStore = false
+    /// The addresses of the old cluster's members, also of those that had no open session (R13).
+    package var addresses: [String] = []
 
     package init(longestLease: Duration, takenAt: WallTime, above: Token? = nil) {
         self.longestLease = longestLease

@@ -22,6 +22,7 @@ extension Node {
             self.outbox.logEvent(
                 .warning, host: self.settings.host, "this host is not in a cluster")
         } else {
+            self.updateExclusion()
             self.didJoinCluster()
         }
     }

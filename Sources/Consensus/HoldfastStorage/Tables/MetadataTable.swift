@@ -6,7 +6,7 @@ struct MetadataTable {
     /// The row names in the `facts` table.
     enum Name: String {
         case acceptor, host, file, ceiling, configuration, operation, amnesia, unvoted, machine
-        case copy, serving, members, unchecked
+        case copy, serving, members, unchecked, removal
         case dataMark = "data_mark"
         case storeWatermark = "store_watermark"
     }
@@ -24,6 +24,7 @@ struct MetadataTable {
     var amnesia: Amnesia?
     var nonVotingWrites: PreVotingCommitRange?
     var uncheckedPeers: UncheckedPeers?
+    var removal: ProvenRemoval?
     var vmGeneration: VMGeneration?
     var storeWatermark: StoreWatermark?
     var isCopy: Bool
@@ -105,6 +106,9 @@ struct MetadataTable {
                     path: database.path, detail: "the record of non-voter writes is corrupt")
             }
             self.nonVotingWrites = nonVotingWrites
+        }
+        if case .present(let removal) = Stored<ProvenRemoval>(values[Name.removal.rawValue]) {
+            self.removal = removal
         }
         if case .present(let peers) = Stored<UncheckedPeers>(values[Name.unchecked.rawValue]) {
             self.uncheckedPeers = peers

@@ -58,6 +58,26 @@ extension EndToEndTests {
             }
         }
 
+        @Test("R13: The release also dials a member that was shut down during the backup")
+        func absentMember() throws {
+            try Cluster.run(Self.builtin) { cluster in
+                let (old, absent, new) = (
+                    try cluster.startUnjoined(), cluster.hosts[1], cluster.hosts[2]
+                )
+                try cluster.waitUntilServing([old])
+                try absent.join(old)
+                try cluster.waitUntilServing([old, absent])
+                _ = try absent.stop()
+                try cluster.retryUntilSuccess(
+                    "holdfast hosts | grep 'h2.*down' && holdfast backup b")
+                try absent.start()
+                try absent.waitUntilResponding()
+                try cluster.expectCommand("holdfast init test --from b", at: new, prints: "on hold")
+                try cluster.expectCommand(
+                    "holdfast recover --name test", at: new, status: 75, prints: absent.address)
+            }
+        }
+
         @Test("M21: A rebuilt host that runs init is refused, or else is reported on both sides")
         func rebuiltFounder() throws {
             try Cluster.runFormed(Self.builtin) { cluster in

@@ -89,6 +89,16 @@ extension Simulation {
         }
         for host in lost { self.powerOn(host) }
         self.meet(lost)
+        // The lost hosts restart while nobody can repeat the refusal.
+        for host in lost {
+            for other in self.others(than: lost) {
+                self.cut(host, other, for: self.lease * 4)
+                self.cut(other, host, for: self.lease * 4)
+            }
+            self.killAgent(host)
+            self.restartAgent(host)
+        }
+        self.run(for: self.lease * 3.5)
         guard self.runsJobs(among: lost) else { return self.part(from: lost) }
         self.checker.fail(.secondSideIsReported, "a lost host runs jobs although it was refused")
     }
