@@ -178,7 +178,7 @@ package struct GuardStateMachine: Hashable, Sendable {
         case .leftovers(let slot, let names, let count): self.handleLeftovers(slot, names, count)
         case .measured(let slot, let usage): self.handleMeasured(slot, usage)
         case .strayFound(let slot, let processID): self.handleStray(slot, processID)
-        case .untaggedProcessKilled: self.handleUntaggedProcessKilled()
+        case .untaggedProcessKilled: self.handleUntaggedProcessKilled(at: now)
         case .runner(let slot, let report): self.receive(report, from: slot, at: now)
         case .runnerClosed(let slot): self.handleRunnerClosed(slot, at: now)
         case .frozen(let slot): self.handleFrozen(slot, at: now) + self.confirmTrialFreeze(slot)

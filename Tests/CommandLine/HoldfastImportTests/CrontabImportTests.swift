@@ -9,15 +9,18 @@ struct CrontabImportTests {
     @Test("A switch of the user becomes the job's user, unless root's shell has a part in it")
     func userSwitch() throws {
         let crontab = """
+            SECRET=a
             0 1 * * * root su - alice -c '/opt/a.sh $X' > /dev/null 2>&1
             0 2 * * * root su -s /bin/bash -c "/opt/b.sh" alice
             0 3 * * * root su - alice -c /opt/c.sh >>/var/log/c
             0 4 * * * root runuser -l alice -c "/opt/d.sh $X"
+            0 5 * * * root X=1 su alice -c /opt/e.sh
             """
         let jobs = try ImportFixture(.crontab, ["-": crontab]) {
             ($0.isSystemCrontab, $0.user) = (true, "root")
         }.jobs.map(\.spec)
-        #expect(jobs.map(\.user) == ["alice", "alice", "root", "root"])
+        #expect(jobs.map(\.user) == ["alice", "alice", "root", "root", "root"])
+        #expect(jobs.prefix(2).map(\.environment.count) == [0, 1] && jobs[1].directory == "/usr")
         #expect(jobs[0].command == ["/bin/sh", "-l", "-c", "exec >/dev/null 2>&1; /opt/a.sh $X"])
         #expect(jobs[1].command == ["/bin/bash", "-c", "/opt/b.sh"])
     }

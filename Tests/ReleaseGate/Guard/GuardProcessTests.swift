@@ -303,6 +303,26 @@ struct GuardProcessTests: GuardSuite {
         }
     }
 
+    @Test(
+        "G6: The kill of an unattributed process fails no run but its own",
+        arguments: [true, false])
+    func killedWork(isAlone: Bool) throws {
+        try self.withGuard(.subreaper) { _, agent in
+            try agent.startSession()
+            var other = LaunchSpecs.shell("b", "sleep 2")
+            var spec = LaunchSpecs.shell(
+                "a",
+                "echo 1000 >/proc/$$/timerslack_ns; env -i prlimit --locks=unlimited setsid -f sleep 60; sleep 0.3"
+            )
+            (spec.waitsForOrphans, other.waitsForOrphans) = (true, true)
+            if !isAlone { try agent.send(.launch(other)) }
+            try agent.send(.launch(spec))
+            let exit = try agent.waitForExit(of: isAlone ? spec.name : other.name)
+            #expect(exit.details.wasUntaggedProcessKilled)
+            #expect(exit.cause == (isAlone ? .daemonExited : .natural))
+        }
+    }
+
     @Test("G6: A detached process stays with its run although its environment has no tag")
     func subreaperKeepsDetachedProcess() throws {
         try self.withGuard(.subreaper) { _, agent in

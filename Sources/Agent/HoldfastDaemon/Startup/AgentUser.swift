@@ -11,21 +11,35 @@ struct AgentUser {
     let id: uid_t
     private let groupID: gid_t
 
-    /// Finds the owner of the data directory or of a last good copy, or else of the socket or its directory.
+    /// Finds the owner of the data directory, or else of a last good copy, the socket or its directory.
     ///
+    /// The packaged agent's user takes the place of root if it owns any part of these paths or of the log directory's.
     /// It returns `nil` if none of them exists. `settings` is `nil` if the configuration is invalid.
     init?(of settings: HostConfiguration?, copies: [LastGoodConfiguration]) {
-        func owner(_ path: String?) -> stat? {
-            var status = stat()
-            return path.flatMap { stat($0, &status) == 0 ? status : nil }
+        let sockets =
+            settings.map { [$0.socket, ConfigurationFile.directory(of: $0.socket)] } ?? []
+        let paths = (settings.map { [$0.dataDirectory] } ?? []) + copies.map(\.path) + sockets
+        var status = stat()
+        let exists = paths.contains { stat($0, &status) == 0 }
+        if !exists || status.st_uid == 0,
+            let account = try? UserAccount.resolve(user: "holdfast", group: nil),
+            (paths + (settings.map { [$0.logsDirectory] } ?? []))
+                .contains(where: { Self.owns(account.userID, partOf: $0) })
+        {
+            (self.id, self.groupID) = (account.userID, account.groupID)
+        } else if exists {
+            (self.id, self.groupID) = (status.st_uid, status.st_gid)
+        } else {
+            return nil
         }
-        let owners = ([settings?.dataDirectory] + copies.map(\.path)).compactMap(owner)
-        guard
-            let status = owners.first(where: { $0.st_uid != 0 }) ?? owners.first
-                ?? owner(settings?.socket)
-                ?? owner(settings.map { ConfigurationFile.directory(of: $0.socket) })
-        else { return nil }
-        (self.id, self.groupID) = (status.st_uid, status.st_gid)
+    }
+
+    private static func owns(_ user: uid_t, partOf path: String) -> Bool {
+        var (prefix, status) = (path.hasPrefix("/") ? "" : ".", stat())
+        return path.split(separator: "/").contains {
+            prefix += "/" + $0
+            return lstat(prefix, &status) == 0 && status.st_uid == user
+        }
     }
 
     /// Reads the paths in a configuration file, without opening any of them.

@@ -3,10 +3,12 @@ internal import HoldfastShell
 extension ImportedJob {
     /// Replaces `su - USER -c SCRIPT` in a job of root by the field `user`, because `su` leaves the job's cgroup.
     ///
-    /// It changes nothing if root's shell has any part in the command, such as opening a log file.
+    /// It changes nothing if root's shell has any part in the command, such as opening a log file, or if the job has
+    /// other commands, which need root.
     mutating func replaceUserSwitch(on host: ImportHostFacts) {
         guard self.fields["user"]?.value.texts == ["root"], let field = self.command,
-            case .command(let command) = field.value
+            case .command(let command) = field.value,
+            self.fields.values.count(where: \.value.isCommand) == 1
         else { return }
         var invoked = self.invokedCommands[...]
         var (line, redirection) = (String?.none, "")
@@ -24,22 +26,24 @@ extension ImportedJob {
             let script = call.script
         else { return }
         let shell = call.shell ?? host.shell(call.user) ?? "/bin/sh"
+        let shells = ["sh", "ash", "bash", "dash", "ksh", "zsh"]
+        guard shells.contains(where: { shell.hasSuffix("/" + $0) }) else { return }
         let words =
             [shell] + (call.isLogin ? ["-l"] : [])
             + ["-c", redirection.isEmpty ? script : "exec \(redirection); \(script)"]
         (self.fields["shell"], self.fields["group"]) = (nil, nil)
         self.setCommand(.arguments(words), field.line)
         self.set("user", call.user, field.line)
-        if call.isLogin {
+        if call.isLogin || self.fields["directory"]?.value.texts.first == host.home("root") {
             self.fields["directory"] = nil
             if let home = host.home(call.user), host.exists(home) {
                 self.set("directory", home, field.line)
             }
-            for name in ["HOME", "SHELL", "USER", "LOGNAME"] { self.fields["env.\(name)"] = nil }
         }
-        for (path, field) in self.fields {
-            guard case .hook(let hook, _) = field.value else { continue }
-            self.fields[path]?.value = .hook(hook, asRoot: true)
+        // A login clears the environment, which may have root's secrets.
+        let reset = ["env.HOME", "env.SHELL", "env.USER", "env.LOGNAME"]
+        self.fields = self.fields.filter {
+            call.isLogin ? !$0.key.hasPrefix("env") : !reset.contains($0.key)
         }
         self.note(
             field.line,
@@ -63,7 +67,16 @@ extension ImportedJob {
         let words = unquoted.replacing("> ", with: ">").split(separator: " ").map(String.init)
         let rest = words.drop { ImportedCommand.quote($0) == $0 }
         let harmless = [">/dev/null", "1>/dev/null", "2>/dev/null", "2>&1"]
-        return quote == nil && rest.allSatisfy(harmless.contains)
+        return quote == nil && words.first?.has("=") == false && rest.allSatisfy(harmless.contains)
             ? rest.joined(separator: " ") : nil
+    }
+}
+
+extension ImportedJob.Value {
+    fileprivate var isCommand: Bool {
+        switch self {
+        case .command, .hook: true
+        case .text, .list: false
+        }
     }
 }

@@ -11,12 +11,13 @@ package struct DirectoryProbe: Sendable {
 
     /// Creates a probe, which also reads from the device if the directory has the store.
     ///
-    /// It takes the right to list the directory from other users. One who never finishes a listing holds the
+    /// It takes the right to list the directory from other users, unless it is shared like `/tmp`. One who never finishes a listing holds the
     /// directory's lock, which looks like a hung disk.
     package init(_ directory: String, hasStore: Bool = false) {
         self.directory = directory
         var status = stat()
-        if stat(directory, &status) == 0, status.st_uid == geteuid(), status.st_mode & S_IROTH != 0
+        if stat(directory, &status) == 0, status.st_uid == geteuid(),
+            status.st_mode & (S_IROTH | S_ISVTX) == S_IROTH
         {
             chmod(directory, status.st_mode & 0o7777 & ~S_IROTH)
         }

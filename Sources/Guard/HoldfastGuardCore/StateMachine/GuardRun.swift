@@ -204,10 +204,6 @@ struct GuardRun: Hashable, Sendable {
         if self.ranOutOfMemory, self.cause.isJobFailure || self.cause == .natural && mayHaveFailed {
             exit.cause = .outOfMemory
             (exit.details.message, exit.details.lastLine) = (nil, nil)
-        } else if self.cause == .natural, self.waitsForOrphans,
-            self.details.wasUntaggedProcessKilled
-        {
-            exit.cause = .daemonExited
         } else if self.cause == .natural, self.strayWarning != nil {
             // The job can imitate a status, so the text is not copied.
             exit.details.message = "a process " + Self.strayText

@@ -105,11 +105,21 @@ extension GuardStateMachine {
         return [.report(.status(run.name, status))]
     }
 
-    mutating func handleUntaggedProcessKilled() -> [GuardEffect] {
-        for slot in self.runs.indices where self.runs[slot]?.attachment == nil {
-            self.runs[slot]?.details.wasUntaggedProcessKilled = true
+    /// Notes the kill in every run that may have owned the process, and fails a run that has evidently lost work.
+    mutating func handleUntaggedProcessKilled(at now: ClockReading) -> [GuardEffect] {
+        let slots = self.runs.indices.filter {
+            self.run(in: $0).map { $0.attachment == nil } == true
         }
-        return []
+        var effects: [GuardEffect] = []
+        for slot in slots {
+            self.runs[slot]?.details.wasUntaggedProcessKilled = true
+            // One job must not be able to fail the others, which would then be repeated.
+            guard let run = self.run(in: slot), slots.count == 1 || run.strayWarning != nil,
+                run.waitsForOrphans, run.stopState == .notRequested
+            else { continue }
+            effects += self.startStopSequence(slot, .daemonExited, at: now)
+        }
+        return effects
     }
 
     mutating func handleMeasured(_ slot: Int, _ usage: RunUsage) -> [GuardEffect] {
