@@ -49,7 +49,8 @@ struct VoterObserver: Sendable {
             state.acceptor != self.acceptor, state.mayVote && !self.wasVoting
         )
         if hasChanged {
-            if let before = self.acceptor {
+            // A restore stores rows before its host is in a cluster.
+            if let before = self.acceptor, step.disk.durable.configuration != nil {
                 self.check(state.acceptor, after: before, step, &checker)
             }
             Self.checkDisk(state.acceptor, step, &checker)
