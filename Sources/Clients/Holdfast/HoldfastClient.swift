@@ -79,10 +79,10 @@ public struct HoldfastClient: Sendable {
         prepared.timeout = timeout ?? prepared.timeout
         let response: HTTPResponseBodyReader
         do { response = try await self.open(prepared) } catch {
-            if error.outcome == .unknown { Request.onChange?() }
+            if error.outcome == .unknown { Request.observer?.onChange() }
             throw error
         }
-        if prepared.isMutating, response.status < 300 { Request.onChange?() }
+        if prepared.isMutating, response.status < 300 { Request.observer?.onChange() }
         return try response.decode(try await response.readToEnd(), transform)
     }
 

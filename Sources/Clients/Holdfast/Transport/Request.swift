@@ -5,7 +5,14 @@ package struct Request: Sendable {
     /// The deadline of all requests that the current task creates.
     @TaskLocal package static var sharedDeadline: ContinuousClock.Instant?
     /// Is called when a request for a document has changed something, or may have.
-    @TaskLocal package static var onChange: (@Sendable () -> Void)?
+    @TaskLocal package static var observer: ChangeObserver?
+
+    /// A wrapper, because Swift 6.3 miscompiles a task-local function in an optimized build.
+    package struct ChangeObserver: Sendable {
+        let onChange: @Sendable () -> Void
+
+        package init(_ onChange: @escaping @Sendable () -> Void) { self.onChange = onChange }
+    }
 
     var method: String
     /// The percent-encoded path and query, as they appear in the HTTP request line.

@@ -67,10 +67,10 @@ extension HoldfastClient {
         let cutoff = CommandDeadline.cutoff
         let result: Result<Value, APIFailure> = BlockingExecutor.wait(onDelay: onDelay) {
             do {
-                let onChange: @Sendable () -> Void = {
+                let observer = Request.ChangeObserver {
                     Self.hasSentChange.store(true, ordering: .relaxed)
                 }
-                return try await Request.$onChange.withValue(onChange) {
+                return try await Request.$observer.withValue(observer) {
                     .success(
                         try await Request.$sharedDeadline.withValue(cutoff) { try await call(self) }
                     )
