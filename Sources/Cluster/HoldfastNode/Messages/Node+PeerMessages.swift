@@ -162,7 +162,7 @@ extension Node {
             default: break
             }
             // The message would reach the successor of a replaced directory, which the handshake informs (M20).
-            if self.membership.acceptor(of: host) == envelope.acceptor {
+            if self.directory(of: host) ?? envelope.acceptor == envelope.acceptor {
                 self.outbox.send(.removed(since: since), to: host)
             }
             self.recordRejection(
