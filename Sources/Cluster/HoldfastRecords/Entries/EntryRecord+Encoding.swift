@@ -15,21 +15,22 @@ extension EntryRecord {
         var unknownFields = UnknownFields()
     }
 
-    /// Nonempty bindings, with the size of their encoding.
-    final class DecodedBindings: Sendable {
+    /// The parts that are kept decoded, which most records lack.
+    final class DecodedParts: Sendable {
         let bindings: EntryLifetimeBindings
+        /// The size of the encoded bindings.
         let byteCount: Int
+        let task: QueuedTask?
 
-        init?(_ bindings: EntryLifetimeBindings, byteCount: Int) {
-            guard byteCount > EntryRecord.emptyBindingsSize else { return nil }
-            self.bindings = bindings
-            self.byteCount = byteCount
+        init?(_ bindings: EntryLifetimeBindings, byteCount: Int, task: QueuedTask? = nil) {
+            guard byteCount > EntryRecord.emptyBindingsSize || task != nil else { return nil }
+            (self.bindings, self.byteCount, self.task) = (bindings, byteCount, task)
         }
     }
 
     private static let format: UInt8 = 2
     /// The size of bindings whose four optional fields are all absent.
-    private static let emptyBindingsSize = 4
+    static let emptyBindingsSize = 4
 
     var fields: Fields {
         get {
@@ -51,7 +52,7 @@ extension EntryRecord {
         out.write(fields.value) { $0.write($1) }
         let start = out.count
         out.write(fields.bindings)
-        self.storedBindings = DecodedBindings(fields.bindings, byteCount: out.count - start)
+        self.decoded = DecodedParts(fields.bindings, byteCount: out.count - start)
         out.write(fields.fence)
         out.write(fields.modifiedAt.milliseconds)
         out.write(fields.deletionCause) { $0.write($1.rawValue) }
@@ -76,11 +77,11 @@ extension EntryRecord {
         // Most values have no bindings, which one comparison detects.
         var start = input
         if try input.integer(UInt32.self) == 0 {
-            self.storedBindings = nil
+            self.decoded = nil
         } else {
             let remaining = start.remaining
             let bindings = try start.bindings()
-            self.storedBindings = DecodedBindings(bindings, byteCount: remaining - start.remaining)
+            self.decoded = DecodedParts(bindings, byteCount: remaining - start.remaining)
             input = start
         }
         // Users may present any number as a fencing token. It needs no bound, because it is only
@@ -105,9 +106,8 @@ extension EntryRecord {
         return self.hasValue ? self.blob(at: start) : start..<start
     }
 
-    var fenceOffset: Int {
-        self.valueRange.upperBound + (self.storedBindings?.byteCount ?? Self.emptyBindingsSize)
-    }
+    var bindingsSize: Int { self.decoded?.byteCount ?? Self.emptyBindingsSize }
+    var fenceOffset: Int { self.valueRange.upperBound + self.bindingsSize }
 
     var causeOffset: Int { self.fenceOffset + 16 }
 
@@ -165,6 +165,9 @@ extension EntryRecord {
         try self.init(bytes: bytes)
         // mutant p20TaskIsChecked: false
         guard register.bucket == BucketName.tasks.text, let value = self.value else { return }
-        _ = try QueuedTask(bytes: value)
+        let task = try QueuedTask(bytes: value)
+        // The dispatcher reads the assigned tasks in every round. The others can be too many to keep twice.
+        guard task.assignment != nil else { return }
+        self.decoded = DecodedParts(self.bindings, byteCount: self.bindingsSize, task: task)
     }
 }

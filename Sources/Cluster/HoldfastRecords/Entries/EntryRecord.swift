@@ -11,8 +11,8 @@ package import HoldfastCore
 package struct EntryRecord: StoredRecord, Hashable, Sendable {
     /// The encoded record: a format version, followed by the fields in order.
     package let bytes: [UInt8]
-    /// The decoded bindings, or `nil` if there are none.
-    let storedBindings: DecodedBindings?
+    /// The decoded bindings and assigned task, or `nil` if there are none.
+    var decoded: DecodedParts?
 
     package static let recentRequestLimit = 8
     private static let empty = EntryRecord(Fields())
@@ -50,11 +50,11 @@ package struct EntryRecord: StoredRecord, Hashable, Sendable {
     package var valueSize: Int { self.valueRange.count }
 
     package var bindings: EntryLifetimeBindings {
-        get { self.storedBindings?.bindings ?? EntryLifetimeBindings() }
+        get { self.decoded?.bindings ?? EntryLifetimeBindings() }
         set { self.fields.bindings = newValue }
     }
 
-    package var hasBindings: Bool { self.storedBindings != nil }
+    package var hasBindings: Bool { self.bindingsSize > Self.emptyBindingsSize }
 
     /// The highest fencing token that any write has presented.
     package var fence: Token {

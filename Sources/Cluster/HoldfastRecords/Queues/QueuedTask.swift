@@ -325,7 +325,7 @@ package struct QueuedTask: StoredRecord, Hashable, Sendable {
 
 extension EntryRecord {
     /// The entry's value decoded as a task, or `nil` if the value is not a task.
-    package var task: QueuedTask? { self.value(as: QueuedTask.self) }
+    package var task: QueuedTask? { self.decoded?.task ?? self.value(as: QueuedTask.self) }
 }
 
 extension ByteWriter {
