@@ -27,6 +27,12 @@ extension APIRequest {
         self.stream(subscribe) { ((try? JSON.encode($0)) ?? []) + [0x0A] }
     }
 
+    /// Sends the updates of a lock, one per line.
+    package func streamLines(_ subscribe: (@escaping Subscriber<LockDocument>) -> Cancellation)
+    where Response == StreamedResponse<LockDocument> {
+        self.stream(subscribe) { JSONFieldWriter.encode($0) + [0x0A] }
+    }
+
     /// Sends a stream of text or bytes.
     package func streamBytes(_ subscribe: (@escaping Subscriber<[UInt8]>) -> Cancellation)
     where Response == StreamedResponse<[UInt8]> {

@@ -58,7 +58,12 @@ private final class PaginatedResponse<Body, List: Page> {
     }
 
     private func send(_ page: List) throws {
-        let (items, next) = (try JSON.encode(page.items), try page.next.map(Key.init))
+        let items =
+            try (page as? KeyList).map {
+                Array(try $0.keys.map(PlainKeyDocument.encode).joined(separator: ",".utf8))
+            }
+            ?? Array(JSON.encode(page.items).dropFirst().dropLast())
+        let next = try page.next.map(Key.init)
         self.remainingCount -= page.items.count
         let isLast = next == nil || self.remainingCount <= 0
         // The items go between the brackets of the only array in an empty list.
@@ -68,7 +73,7 @@ private final class PaginatedResponse<Body, List: Page> {
         if !page.items.isEmpty {
             if !self.isEmpty { bytes.append(UInt8(ascii: ",")) }
             self.isEmpty = false
-            bytes.append(contentsOf: items[1..<items.count - 1] as ArraySlice)
+            bytes += items
         }
         if isLast {
             bytes += frame.dropFirst(opening.count).dropLast()
