@@ -75,6 +75,26 @@ public struct HoldfastClient: Sendable {
         _ request: @autoclosure () throws -> EndpointRequest<Document>, timeout: Duration? = nil,
         _ transform: (Document) throws -> Value
     ) async throws(HoldfastError) -> Value {
+        let (response, body) = try await self.receive(request, timeout: timeout)
+        return try response.decode(body, transform)
+    }
+
+    /// Requests a page, and decodes only its cursor, so that the next request need not wait for the items.
+    package func fetchPage<List: Page>(_ request: EndpointRequest<List>) async throws(HoldfastError)
+        -> (next: String?, decode: @Sendable () throws -> List)
+    {
+        let (response, body) = try await self.receive({ request }, timeout: nil)
+        return (
+            try response.decode(body) { (cursor: PageCursor) in cursor.next },
+            { try response.decode(body) { $0 } }
+        )
+    }
+
+    private struct PageCursor: Decodable { var next: String? }
+
+    private func receive<Document>(
+        _ request: () throws -> EndpointRequest<Document>, timeout: Duration?
+    ) async throws(HoldfastError) -> (HTTPResponseBodyReader, body: [UInt8]) {
         var prepared = try self.prepare(request)
         prepared.timeout = timeout ?? prepared.timeout
         let response: HTTPResponseBodyReader
@@ -83,7 +103,7 @@ public struct HoldfastClient: Sendable {
             throw error
         }
         if prepared.isMutating, response.status < 300 { Request.observer?.onChange() }
-        return try response.decode(try await response.readToEnd(), transform)
+        return (response, try await response.readToEnd())
     }
 
     /// Opens any endpoint that responds with a stream.

@@ -14,19 +14,21 @@ extension HoldfastClient {
         of request: EndpointRequest<List>, prefix: String = "", _ body: ([List.Item]) throws -> Void
     ) throws {
         let request = request.with(.prefix, prefix.isEmpty ? nil : prefix)
-        var page = try self.send(request.with(.limit, Self.firstPageSize))
+        var page = try self.wait {
+            try await $0.fetchPage(request.with(.limit, Self.firstPageSize))
+        }
         while let after = page.next {
-            // The agent prepares the next page while this one is processed.
+            // The agent prepares the next page while this one is decoded and processed.
             let next = Task {
                 let request = request.with(.limit, Self.pageSize).with(.after, text: after)
                 return try await Request.$sharedDeadline.withValue(CommandDeadline.cutoff) {
-                    try await self.call(request)
+                    try await self.fetchPage(request)
                 }
             }
-            try body(page.items)
+            try body(self.wait { [page] _ in try page.decode() }.items)
             page = try self.wait { _ in try await next.value }
         }
-        try body(page.items)
+        try body(self.wait { [page] _ in try page.decode() }.items)
     }
 
     /// Calls `body` with each page of the jobs and locks that match `pattern` and `states`, in key
