@@ -175,6 +175,8 @@ package struct ClusterEventLogEntry: Hashable, Sendable {
     /// `downtime` is the time for which the service was not running.
     package var from: HostName?
     package var downtime: Duration?
+    /// Whether this host keeps the event on disk, which only the holder's host does for an uncontended lock.
+    package var isArchived = true
 
     package init(
         kind: Kind, key: Key? = nil, host: HostName? = nil, token: Token? = nil, text: String

@@ -419,10 +419,6 @@ package final class APILoopNodeClient {
     }
 
     func recordEvent(_ event: ClusterEventLogEntry, at time: WallTime) {
-        var event = event
-        if event.kind == .locked, let key = event.key {
-            event.text += "; \(LockBreakHints.breakLock(key.text))"
-        }
         self.events.append(event, at: time)
         self.counters.events[event.kind.rawValue, default: 0] += 1
         var level = Self.level(of: event.kind)

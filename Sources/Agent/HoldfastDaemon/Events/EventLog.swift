@@ -16,10 +16,12 @@ package final class EventLog {
         package var event: ClusterEventLogEntry
 
         var document: EventDocument {
-            EventDocument(
+            let lock = self.event.kind == .locked ? self.event.key : nil
+            let hint = lock.map { LockBreakHints.breakLock($0.text) }
+            return EventDocument(
                 index: self.index, at: Timestamp.format(self.at), kind: self.event.kind.rawValue,
                 key: self.event.key?.text, host: self.event.host?.text, token: self.event.token,
-                text: self.event.text)
+                text: self.event.text + (hint.map { "; " + $0 } ?? ""))
         }
     }
 
@@ -80,7 +82,7 @@ package final class EventLog {
         self.lastIndex += 1
         let entry = Entry(index: self.lastIndex, at: wall, event: event)
         self.entries.append(entry)
-        self.archive(entry)
+        if event.isArchived { self.archive(entry) }
         // Drop old events in batches, so that appending stays cheap.
         if self.entries.count > 2 * Self.retainedCount {
             self.entries.removeFirst(self.entries.count - Self.retainedCount)

@@ -162,21 +162,29 @@ extension Node {
 extension Node {
     mutating func emitLockEvents(_ key: Key, _ before: LockState?, _ now: LockState?) {
         guard before != now else { return }
+        let isContended = before?.waiters.isEmpty == false || now?.waiters.isEmpty == false
+        func log(_ kind: ClusterEventLogEntry.Kind, _ holder: LockHolder, _ text: String) {
+            let session = holder.queueEntry.session
+            var event = ClusterEventLogEntry(
+                kind: kind, key: key, host: session.host, token: holder.token, text: text)
+            event.isArchived =
+                isContended || session.host == self.settings.host || self.isOver(session)
+            self.outbox.add(.logEvent(event))
+        }
         for holder in before?.holders ?? []
         where now?.holder(holder.queueEntry.nonce)?.token != holder.token {
             let isLost = self.isOver(holder.queueEntry.session)
-            self.outbox.logEvent(
-                .unlocked, key: key, host: holder.queueEntry.session.host, token: holder.token,
+            log(
+                .unlocked, holder,
                 (isLost ? "lock lost because its host failed" : "lock released")
                     + " (user \(holder.queueEntry.owner.name))")
         }
         for holder in now?.holders ?? []
         where before?.holder(holder.queueEntry.nonce)?.token != holder.token {
-            self.outbox.logEvent(
-                .locked, key: key, host: holder.queueEntry.session.host, token: holder.token,
-                "locked by process \(holder.queueEntry.processID) of user \(holder.queueEntry.owner.name)"
-            )
+            let entry = holder.queueEntry
+            log(.locked, holder, "locked by process \(entry.processID) of user \(entry.owner.name)")
         }
+        guard isContended else { return }
         let known = Set((before?.waiters ?? []).map(\.nonce))
         for (ahead, waiter) in (now?.waiters ?? []).enumerated() where !known.contains(waiter.nonce)
         {

@@ -55,6 +55,18 @@ extension EndToEndTests {
             }
         }
 
+        @Test("Every host shows an uncontended lock, and only its holder's host archives it")
+        func uncontendedEvents() throws {
+            try Cluster.runFormed { cluster in
+                try cluster.expectCommand("holdfast lock alone -- true")
+                for host in cluster.hosts {
+                    try cluster.retryUntilSuccess("holdfast events alone | grep released", at: host)
+                }
+                try cluster.retryUntilSuccess("grep 'unlocked.*alone' h1/logs/events")
+                try cluster.expectCommand("! grep alone h2/logs/events h3/logs/events")
+            }
+        }
+
         @Test(
             "C4: Ten workers that print under one lock never interleave their output",
             .timeLimit(.minutes(3)))
