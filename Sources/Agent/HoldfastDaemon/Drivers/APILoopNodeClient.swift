@@ -46,6 +46,8 @@ package final class APILoopNodeClient {
     var rejectedConfiguration: HostDiagnosis.RejectedConfiguration?
     private var counters = AgentMetrics()
     private let commands: Mailbox<NodeCommand>
+    private var batcher = RequestBatcher()
+    private var batchTimer: NIOScheduledCallback?
     private var isWakeUpScheduled = false
     let logger: Logger
     /// The driver of all controllers, which lives as long as this client.
@@ -131,9 +133,27 @@ package final class APILoopNodeClient {
     /// cost one frame and one commit per request, however many more requests are waiting.
     func submit(_ command: NodeCommand) {
         self.commands.enqueue(command)
+        switch command {
+        case .event(.requested(let id, .changeEntry(let entry, _, _))),
+            .event(.requested(let id, .readEntry(let entry, _))):
+            guard !entry.bucket.text.hasPrefix("."), self.batcher.shouldHold(id, at: self.loop.now)
+            else { fallthrough }
+        default: return self.scheduleWakeUp()
+        }
+        guard self.batchTimer == nil else { return }
+        let client = NIOLoopBound(self, eventLoop: self.loop)
+        self.batchTimer = self.loop.call(after: RequestBatcher.maximumDelay) {
+            client.value.batchTimer = nil
+            client.value.scheduleWakeUp()
+        }
+    }
+
+    private func scheduleWakeUp() {
         guard !exchange(&self.isWakeUpScheduled, with: true) else { return }
         self.loop.assumeIsolated().execute {
             self.isWakeUpScheduled = false
+            self.batchTimer.take()?.cancel()
+            self.batcher.didSend()
             self.commands.wake()
         }
     }
@@ -348,6 +368,7 @@ package final class APILoopNodeClient {
         case .scheduled(let key, let calendar): self.cache.setCalendar(key, calendar)
         case .health(let health): self.cache.health = health
         case .response(let id, let response):
+            self.batcher.didAnswer(id)
             self.responseHandlers.removeValue(forKey: id)?(response)
         case .loopLag(let lag): self.loopLag = lag
         case .disk(let commits, let waiting, let slowCommit):
