@@ -181,6 +181,10 @@ extension Simulation {
                 write(1, &self)
             }
             self.powerOn(1)
+        } else if self.run(
+            within: self.lease / 10, until: { $0.health(of: 0)?.status.votingState == .voting })
+        {
+            self.checker.fail(.rollbackIsDetected, "the voter does not wait for its replica")
         }
         let launches = self.statistics.launches
         self.run(for: self.lease * 2)
