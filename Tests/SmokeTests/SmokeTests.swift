@@ -84,12 +84,13 @@ struct SmokeTests {
                     schedule: {cron: 0 0 29 2 *}
                   killed:
                     shell: >-
+                      echo 1000 >/proc/$$/timerslack_ns;
                       env -i prlimit --locks=unlimited setsid -f sh -c 'echo; exec sleep 600' | read line
                     schedule: {cron: 0 0 29 2 *}
                 """)
-            for job in ["kept", "killed"] {
+            for (job, outcome) in [("kept", "exited 0"), ("killed", "daemon died")] {
                 try cluster.expectCommand("holdfast run-now \(job)")
-                try cluster.retryUntilSuccess("holdfast history \(job) | grep 'exited 0'")
+                try cluster.retryUntilSuccess("holdfast history \(job) | grep '\(outcome)'")
                 let history = try cluster.expectCommand("holdfast history \(job)")
                 #expect(history.contains("detached") == (job == "killed"), "\(history)")
             }
