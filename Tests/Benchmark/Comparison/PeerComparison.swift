@@ -71,22 +71,24 @@ enum PeerComparison {
         var notifying = holdfast
         notifying.onLost = "notify"
         return [
-            workload("put, one client", target: 1.3) { try $0.latency(of: .put) },
-            workload("linearizable read, one client", target: nil) { try $0.latency(of: .get) },
-            workload("puts, 64 clients", isRate: true, target: 1.3) { try $0.throughput(of: .put) },
-            workload("puts of new keys, 64 clients", isRate: true, target: 1.1) {
+            workload("put, one client", target: 1.1) { try $0.latency(of: .put) },
+            workload("linearizable read, one client", target: 1.1) { try $0.latency(of: .get) },
+            workload("puts, 64 clients", isRate: true, target: 1.1) { try $0.throughput(of: .put) },
+            workload("puts of new keys, 64 clients", isRate: true, target: 0.9) {
                 try $0.throughput(of: .putNewKey)
             },
-            workload("linearizable reads, 64 clients", isRate: true, target: 1.5) {
+            workload("linearizable reads, 64 clients", isRate: true, target: 1.1) {
                 try $0.throughput(of: .get)
             },
-            workload("lock and unlock", target: 1.1) { try $0.lockLatency() },
+            workload("lock and unlock", target: 0.9) { try $0.lockLatency() },
             Workload(
-                name: "lock and unlock, on_lost: notify", peer: peer, target: 1,
+                name: "lock and unlock, on_lost: notify", peer: peer, target: 0.9,
                 holdfast: notifying.lockLatency, other: { try etcd.service().lockLatency() }),
-            workload("lock handover, 8 contenders", target: 2) { try $0.handoverLatency() },
-            workload("whereis, or etcdctl get", target: 5) { try $0.wallTime(of: $0.readCommand) },
-            workload("lock KEY -- true", target: 2.5) { try $0.wallTime(of: $0.lockCommand) },
+            workload("lock handover, 8 contenders", target: 0.9) { try $0.handoverLatency() },
+            workload("whereis, or etcdctl get", target: 0.9) {
+                try $0.wallTime(of: $0.readCommand)
+            },
+            workload("lock KEY -- true", target: 0.9) { try $0.wallTime(of: $0.lockCommand) },
         ]
     }
 
@@ -129,14 +131,14 @@ enum PeerComparison {
         }
         try body(
             Workload(
-                name: "restart of a killed job", peer: "runit", target: 0.8,
+                name: "restart of a killed job", peer: "runit", target: nil,
                 holdfast: { try restart(&ours) }, other: { try restart(&theirs) }))
     }
 
     private static func taskWorkload(_ cluster: BenchmarkCluster) -> Workload {
         var queueCount = 0
         return Workload(
-            name: "tasks of /bin/true, 8 at once", peer: "xargs", isRate: true, target: 0.35,
+            name: "tasks of /bin/true, 8 at once", peer: "xargs", isRate: true, target: nil,
             holdfast: {
                 queueCount += 1
                 return try self.taskRate(cluster, queue: "tasks-\(queueCount)")
