@@ -55,6 +55,7 @@ struct SimulatorTests {
         case .durations: ([1], [\.reconfigurations, \.isolations, \.agentCrashes])
         case .releases: ([1, 5], [\.unreadableAnswers, \.taskRuns])
         case .collections: ([1], [\.reconfigurations, \.conflicts, \.agentCrashes])
+        case .departures: ([1, 3, 5], [\.departures])
         case .twins: ([1, 4, 9, 13, 17], [\.refusedHandshakes, \.diskRollbacks])
         case .undying: ([7], [\.slowKills])
         }

@@ -144,7 +144,7 @@ package final class APILoopState {
         // These concern only the node client.
         case .collected, .scheduled, .health, .response, .loopLag, .disk, .guardPrivileges,
             .refreshed, .event,
-            .disconnected, .sessionReleased, .readZone:
+            .disconnected, .readZone:
             break
         }
     }

@@ -49,15 +49,17 @@ package struct ControllerManager: Sendable {
             ControllerRunner(AgreedSequenceController(randomness: randomness)),
             ControllerRunner(KeyDemandController()),
             ControllerRunner(TemplateKeyController(retention: settings.failedKeyRetention)),
+            ControllerRunner(DepartureController()),
         ]
     }
 
-    /// Creates a manager with only the controllers that finish drains, deployments and launches.
+    /// Creates a manager with only the controllers that finish drains, deployments, launches and departures.
     package init() {
         self.runners = [
             ControllerRunner(PoolController()), ControllerRunner(DeploymentStager()),
             ControllerRunner(DeploymentController()),
             ControllerRunner(AddressReservationController()),
+            ControllerRunner(DepartureController()),
         ]
     }
 
@@ -89,7 +91,9 @@ package struct ControllerManager: Sendable {
             effects += self.runners[index].reconcile(cache, at: now, &self.lastRequest)
             for id in previous..<self.lastRequest { self.senders[id + 1] = index }
         }
-        for case .send(_, .changeEntry(_, let change, _)) in effects {
+        // A revocation replaces any value, because it only has to differ from all earlier ones.
+        for case .send(_, .changeEntry(let entry, let change, _)) in effects
+        where entry != .revocation {
             let condition =
                 switch change {
                 case .put(let put): put.condition

@@ -28,11 +28,15 @@ package enum ControllerOperation: Sendable {
     case reserveAddresses([IPPrefix], for: EntryBoundKeyHolding)
     /// Finds or starts the run of a key for a caller, with the token of its last pending answer.
     case locate(Key, after: Token?)
+    /// Takes a host out of the cluster (M22).
+    ///
+    /// `revocation` has 16 random bytes. `isRemoved` says whether a member has reported the removal of this host.
+    case depart(Departure, revocation: [UInt8], isRemoved: Bool)
 
     /// The internal entry that the operation changes.
     var entry: EntryID? {
         switch self {
-        case .deploy, .cancelDeployment, .reserveAddresses, .locate: nil
+        case .deploy, .cancelDeployment, .reserveAddresses, .locate, .depart: nil
         case .saveRevision(let key, _): RevisionHistory.entry(of: key)
         case .createInvitation(let id, _, _), .useInvitation(let id, _): EntryID(invitation: id)
         case .allocate(let name, _), .hostNumber(let name), .resumeSequence(let name, _):
@@ -50,6 +54,7 @@ package typealias ControllerOperationID = UInt64
 package enum ControllerOperationResult: Equatable, Sendable {
     case done
     case location(KeyLocation)
+    case departure(Departure.Outcome)
     /// `superseded` has the deployments that this request has ended, even if it was then refused.
     case deployment(DeploymentRequest.Result, superseded: [UInt64])
     case numbers(ClosedRange<UInt64>)

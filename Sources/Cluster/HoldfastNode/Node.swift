@@ -99,6 +99,8 @@ package struct Node: ~Copyable, Sendable {
         case copyLoadedRows
         case isolationCheck
         case promiseRequest
+        /// Ends a wait of `leave` or `remove`.
+        case departure(RequestID)
     }
 
     /// Makes the compiler pass the node by address, as it does any value that contains an existential.
@@ -118,6 +120,8 @@ package struct Node: ~Copyable, Sendable {
     var cloneState = CloneState.original
     let storedVMGeneration: VMGeneration?
     var refusals = HandshakeRefusals()
+    /// The requests of `leave` and `remove` that wait for a condition.
+    var departureWaits: [(id: RequestID, request: DepartureRequest)] = []
     /// Whether a member proves that this host was removed or cloned, so that it neither votes nor runs jobs (M20).
     var isExcluded = false
 
@@ -266,6 +270,7 @@ package struct Node: ~Copyable, Sendable {
         self.cloneState = other.cloneState
         self.storedVMGeneration = other.storedVMGeneration
         self.refusals = other.refusals
+        self.departureWaits = other.departureWaits
         self.isExcluded = other.isExcluded
         self.acceptor = other.acceptor
         self.sessionVoter = other.sessionVoter
@@ -383,6 +388,7 @@ package struct Node: ~Copyable, Sendable {
             self.didWrite(through: number)
             self.deliverLoopbackMessages()
         }
+        if !self.departureWaits.isEmpty { self.continueDepartures() }
         return self.popEffects()
     }
 
@@ -491,6 +497,7 @@ package struct Node: ~Copyable, Sendable {
         case .copyLoadedRows: self.copyLoadedRows()
         case .isolationCheck: self.checkIsolation()
         case .promiseRequest: self.requestPromisesIfDue()
+        case .departure: break
         }
     }
 

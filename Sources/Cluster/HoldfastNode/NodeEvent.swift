@@ -92,6 +92,7 @@ package enum NodeRequest: Equatable, Sendable {
     /// Admits another host to this cluster.
     indirect case admit(AdmissionRequest)
     case remove(HostName)
+    case departure(DepartureRequest)
     /// Replaces the key that authenticates this host's data directory.
     case rekey(Identifier128)
     /// Drains a host, or ends its drain if the second value is `nil`.
@@ -134,7 +135,7 @@ extension NodeRequest {
         case .createCluster, .join, .admit, .remove, .drain, .rekey, .setVoters, .recover, .restore,
             .rebalance:
             true
-        case .setReplacementDelay: true
+        case .setReplacementDelay, .departure: true
         case .backup, .syncClock: false
         case .read, .change, .readEntry, .changeEntry, .listKeys, .listUnlearned, .syncAll:
             false

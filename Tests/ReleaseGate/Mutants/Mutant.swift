@@ -627,6 +627,14 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case m21DialerReports
     /// A host that refuses a member of a second cluster does not report it.
     case m21RefuserReports
+    /// A host that is leaving keeps a session that opens, or whose guard connects, after the release began.
+    case m22IntentOutlastsGuard
+    /// A host leaves before its guard has given up the session.
+    case m22ReleaseIsAwaited
+    /// A voter discards its data before others have taken over.
+    case m22HandoverIsAwaited
+    /// A host that fails to leave never opens a session again.
+    case m22FailureIsUndone
     /// A restored cluster starts its jobs at once.
     case r13RestoreStartsNothing
     /// A released cluster catches up on the ticks of its hold.

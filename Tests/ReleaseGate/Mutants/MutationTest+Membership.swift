@@ -9,6 +9,10 @@ extension MutationTest {
         MutationTest(
             .m1FirstSuccessorStays, .scenario("a proposer dies before it learns its successor"),
             violates: [.oneConfiguration], maxSeeds: 20, Self.proposeSecondSuccessor(_:)),
+        Self.randomized(.departures, .m22IntentOutlastsGuard, violates: [.departureIsComplete]),
+        Self.randomized(.departures, .m22ReleaseIsAwaited, violates: [.departureIsComplete]),
+        Self.randomized(.departures, .m22HandoverIsAwaited, violates: [.departureIsComplete]),
+        Self.randomized(.departures, .m22FailureIsUndone, violates: [.liveness]),
         Self.randomized(
             .members, .m4SealedIsSilent, violates: Self.lostWriteInvariants),
         Self.randomized(

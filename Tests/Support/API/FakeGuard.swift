@@ -30,13 +30,12 @@ package final class FakeGuard: NodeGuardInterface {
     package var processID: Int32? { getpid() }
     package func supports(_ spec: LaunchSpec) -> Bool { true }
     package func send(_ request: GuardRequest) { self.step { $0.receive(.request(request)) } }
-    package func reconnect() { self.step { $0.receive(.agentConnected) } }
     package func stop() { self.state.withLock { $0.deliver = nil } }
 
     /// Connects an agent, which receives all later reports through `deliver`.
     func connect(_ deliver: @escaping @Sendable (GuardReport, OwnedDescriptor?) -> Void) {
         self.state.withLock { $0.deliver = deliver }
-        self.reconnect()
+        self.step { $0.receive(.agentConnected) }
     }
 
     /// Writes `text` to the output of a running job.

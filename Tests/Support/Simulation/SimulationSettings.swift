@@ -60,6 +60,8 @@ package struct SimulationSettings: Sendable {
     package var hasPools = false
     /// Whether an accident gives the cluster a second side, instead of the usual workload and checks.
     package var hasAccident = false
+    /// Whether the only changes of the members are `join`, `leave` and `remove`.
+    package var hasDepartures = false
     /// Whether clients deploy, roll back and restart an application.
     package var hasDeployments = false
     /// Whether jobs have floating addresses, on links that fail.

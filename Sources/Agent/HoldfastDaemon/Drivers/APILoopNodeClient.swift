@@ -58,8 +58,6 @@ package final class APILoopNodeClient {
     var addresses: AdvertisedAddressManager?
     /// The connections of lock clients, shared with the guard channel.
     let lockClients: LockClientConnections?
-    /// The completions of the pending calls of `releaseSession`.
-    private var releaseHandlers: [() -> Void] = []
 
     private var rejectedJoinCount = 0
     private var lastRequestID: UInt64 = 0
@@ -184,23 +182,10 @@ package final class APILoopNodeClient {
         self.submit(.suggestAddress(host, at: address))
     }
 
-    /// Stops runs on this host gracefully, according to their jobs' stop settings.
-    func stop(_ runs: [RunID]) { self.submit(.stop(runs)) }
-
     /// Asks the guard to perform an action on a run of this host.
     func control(_ run: RunID, request: UInt64, _ control: RunControl) {
         self.submit(.control(run, request: request, control))
     }
-
-    /// Stops all remaining processes on this host, releases its session and calls `body`.
-    ///
-    /// `reopenSession` reverses the release.
-    func releaseSession(_ body: @escaping () -> Void) {
-        self.releaseHandlers.append(body)
-        self.submit(.releaseSession)
-    }
-
-    func reopenSession() { self.submit(.reopenSession) }
 
     /// Fetches the node's current health, and calls `body` once `cache` reflects the node's current
     /// state.
@@ -381,7 +366,6 @@ package final class APILoopNodeClient {
         case .event(let event, let time): self.recordEvent(event, at: time)
         case .disconnected(let host, let now): self.cache.disconnections[host] = now
         case .members(let members): self.cache.members = members
-        case .sessionReleased: for body in exchange(&self.releaseHandlers, with: []) { body() }
         case .readZone(let name): self.readZone(name)
         default: break
         }

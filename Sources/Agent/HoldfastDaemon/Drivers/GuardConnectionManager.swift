@@ -114,11 +114,6 @@ package final class GuardConnectionManager: NodeGuardInterface {
         }
     }
 
-    /// Closes the connection so that the channel reconnects.
-    ///
-    /// The guard's new hello lists everything that it is running.
-    package func reconnect() { self.state.withLock { $0.connection }?.close() }
-
     /// Returns whether the connected guard can decode a launch spec.
     ///
     /// Returns `true` while disconnected, because no request is sent then.

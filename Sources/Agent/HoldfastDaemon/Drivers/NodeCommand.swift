@@ -36,18 +36,10 @@ package indirect enum NodeCommand: Sendable {
     case suggestAddress(HostName, at: PeerAddress)
     /// Changes the address that this host advertises.
     case advertise(PeerAddress)
-    /// Asks the guard to stop these runs gracefully.
-    case stop([RunID])
     /// Asks the guard to perform an action on a run.
     ///
     /// `controlled` reports the result.
     case control(RunID, request: UInt64, RunControl)
-    /// Stops all processes under the guard and releases the session.
-    ///
-    /// `sessionReleased` confirms it.
-    case releaseSession
-    /// Opens a new session after `releaseSession`.
-    case reopenSession
     /// A probe of the data directory is overdue, or has returned (D6).
     case dataProbeStalled(Bool)
 }
@@ -92,7 +84,6 @@ package indirect enum NodeNotification: Sendable {
     ///
     /// The ID must be passed back in `NodeCommand.reply`.
     case unauthenticatedRequest(UInt64, UnauthenticatedPeerRequest)
-    case sessionReleased
     /// The guard's result for the `NodeCommand.control` with this request number.
     case controlled(request: UInt64, RunControl.Result)
     case watchProcess(ProcessIdentity)

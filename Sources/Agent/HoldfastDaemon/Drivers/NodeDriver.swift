@@ -50,8 +50,6 @@ package final class NodeDriver {
     /// The reply callbacks of pending requests from unauthenticated peers, by request ID.
     private var joinReplies: [UInt64: ([UInt8]) -> Void] = [:]
     private var lastJoinRequestID: UInt64 = 0
-    /// Whether the API loop is waiting for this host's session to be released.
-    private var isReleasingSession = false
     /// The handler that tracks which peers reject this host, and why.
     var peerEvents: PeerEventHandler?
     /// Starts a call to the external store, whose result must be passed to `step`.
@@ -200,31 +198,6 @@ package final class NodeDriver {
         self.notify(.unauthenticatedRequest(self.lastJoinRequestID, request))
     }
 
-    /// Stops all processes under the guard and releases this host's session.
-    ///
-    /// The node acts as if the guard were shutting down, so it opens no new session. The steps are
-    /// repeated, because a session may be half open, and the guard may disconnect.
-    private func releaseSession(since start: NIODeadline) {
-        guard self.isReleasingSession, !self.isStopped else { return }
-        switch self.node.status(at: Self.now()).session {
-        // A guard that is only reconnecting still has its session.
-        case .noGuard where self.loop.now < start + .seconds(2): break
-        case .forming, .noGuard: return self.finishRelease()
-        case .ending where !self.node.isReleasing: return self.finishRelease()
-        case .opening, .ending: self.step(.guardReported(.shuttingDown))
-        case .serving(let epoch, _):
-            self.step(.guardReported(.shuttingDown))
-            self.guardChannel?.send(.retire(epoch: epoch))
-        }
-        self.loop.assumeIsolated().scheduleTask(in: .milliseconds(200)) {
-            self.releaseSession(since: start)
-        }
-    }
-
-    private func finishRelease() {
-        if exchange(&self.isReleasingSession, with: false) { self.notify(.sessionReleased) }
-    }
-
     /// Logs a warning if a step of the lease loop was late, because that delays lease renewal.
     private func checkLag(_ event: NodeEvent, _ now: EventTime) {
         let ended = Int64(NIODeadline.now().uptimeNanoseconds)
@@ -287,17 +260,11 @@ package final class NodeDriver {
             self.logger.notice("advertised address changed", metadata: ["address": "\(address)"])
             self.network?.advertisedAddress = address
             self.step(.addressChanged("\(address)"))
-        case .stop(let runs):
-            for run in runs { self.guardChannel?.send(.stop(run, immediately: false)) }
         case .control(let run, let request, let control):
             self.guardChannel?.send(.control(run, request: request, control))
         case .dataProbeStalled(let isStalled):
             guard exchange(&self.isProbeStalled, with: isStalled) != isStalled else { return }
             if !self.isDiskStalled { self.step(.diskStalled(isStalled)) }
-        case .releaseSession:
-            guard !exchange(&self.isReleasingSession, with: true) else { return }
-            self.releaseSession(since: self.loop.now)
-        case .reopenSession: self.guardChannel?.reconnect()
         case .refresh(let id, let detail):
             self.notify(.health(self.health(detail, Self.now())))
             if detail == .warnings {
@@ -415,9 +382,7 @@ package final class NodeDriver {
                 self.notify(.relayed(bytes, from: host))
             }
         case .lock(let id, let update): self.notify(.lock(id, update))
-        case .readyToExit:
-            self.logger.notice("released this host's lease")
-            self.finishRelease()
+        case .readyToExit: self.logger.notice("released this host's lease")
         case .halt(let failure): self.onHalt?(failure)
         case .invariantViolated(let violation):
             self.logger.error("invariant violated", metadata: ["rule": "\(violation.rule)"])

@@ -8,6 +8,5 @@ package protocol NodeGuardInterface: Sendable {
     var processID: Int32? { get }
     func send(_ request: GuardRequest)
     func supports(_ spec: LaunchSpec) -> Bool
-    func reconnect()
     func stop()
 }

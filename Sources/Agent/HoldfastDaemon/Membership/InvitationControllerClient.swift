@@ -78,12 +78,12 @@ struct InvitationControllerClient {
         }
     }
 
+    /// Returns a value for `EntryID.revocation`, which a member that is about to be removed cannot predict.
+    static func newRevocation() -> [UInt8] { (0..<16).map { _ in .random(in: 0...255) } }
+
     /// Revokes all invitations that exist now.
     func revokeAll(_ summary: String, _ completion: @escaping (APIFailure?) -> Void) {
-        // A member that is about to be removed must not be able to predict the value.
-        let put = EntryPut(
-            value: (0..<16).map { _ in .random(in: 0...255) }, condition: .any, at: WallClock.read()
-        )
+        let put = EntryPut(value: Self.newRevocation(), condition: .any, at: WallClock.read())
         self.node.request(.changeEntry(.revocation, .put(put), within: nil)) { response in
             if case .entry(_, nil) = response { return completion(nil) }
             completion(

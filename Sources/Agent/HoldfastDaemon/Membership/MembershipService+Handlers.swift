@@ -1,4 +1,5 @@
 import HoldfastAPI
+import HoldfastControllers
 import HoldfastCore
 import HoldfastServer
 
@@ -44,12 +45,12 @@ extension MembershipService {
         }
         router.handle(.rotateKey) { self.rekey($0.auditedSteps("rekey")) }
         router.handle(.leave) {
-            self.leave(
-                destroying: $0[.destroy],
+            self.depart(
+                $0[.destroy].map(Departure.destroy) ?? .leave,
                 $0.auditedSteps($0[.destroy] == nil ? "leave" : "leave --destroy"))
         }
         router.handle(.removeHost) {
-            self.remove($0[.host], $0.auditedSteps("remove \($0[.host])"))
+            self.depart(.remove($0[.host]), $0.auditedSteps("remove \($0[.host])"))
         }
         router.handle(.listVoters) { self.setVoterCount(nil, $0.reply) }
         router.handle(.setVoterCount) {

@@ -35,25 +35,13 @@ enum QuorumLossAdvice {
     /// Returns the hint for a command that needs a quorum, or `nil` if there is a quorum or no
     /// voter is missing.
     static func hint(_ status: NodeStatus) -> String? {
-        guard let configuration = status.configuration, !status.quorum.isAvailable else {
-            return nil
-        }
+        guard status.configuration != nil, !status.quorum.isAvailable else { return nil }
         if let advice = EngineAdvice(status) {
             let cause = advice.lostStore ?? advice.unavailableStore
             return (cause.map { "\($0.text); " } ?? "") + advice.lostQuorum.hint
                 + " Nothing was changed"
         }
-        // Until a new voter has the rows, the previous voters are needed too.
-        let isChanging =
-            !status.recoverySources.isEmpty && !status.recoverySources.contains(where: \.isVoter)
-        let silent = status.peers.filter {
-            $0.sinceLastMessage.map { $0 >= status.livenessTimeout } ?? true
-        }.map(
-            \.host)
-        var lost = configuration.voters.map(\.host).filter(silent.contains)
-        if lost.isEmpty, isChanging {
-            lost = configuration.previousVoters.map(\.host).filter(silent.contains)
-        }
+        let lost = status.silentVoters
         guard !lost.isEmpty else { return nil }
         let names = Set(lost + status.unreachableMembers).sorted().map(\.text)
         return "start or reconnect \(names.joined(separator: ", ")); nothing was "

@@ -22,7 +22,7 @@ extension Node {
             isDiskStalled: self.session.isDiskStalled,
             hasDiskFailed: self.session.hasDiskFailed(at: self.outbox.now.clocks)
                 && (!self.session.hasStrandedWork || self.hasOpenStandby),
-            isShuttingDown: self.session.guardLink?.isShuttingDown == true,
+            isShuttingDown: self.session.isClosing,
             isVoterSilent: self.isSilent(configuration.voters[0].host), members: self.members)
     }
 

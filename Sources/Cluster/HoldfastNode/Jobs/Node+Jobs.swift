@@ -496,7 +496,7 @@ extension Node {
         else { return }
         // A shutdown stops all jobs at once, so it spends a ballot only where one may matter.
         let isShutDown =
-            self.session.guardLink?.isShuttingDown == true
+            self.session.isClosing
             && (!self.isVoter || self.learner.dependencies.dependentsByKey[key] != nil)
         guard run.isStopping || run.stopReason != .notRequested || isShutDown,
             let job = record.job, job.spec.isService, job.generation == holder.generation,

@@ -233,6 +233,13 @@ package struct Runs: Hashable, Sendable {
     /// Stops a run so that another host can claim its key (C9).
     mutating func handOver(_ key: Key, _ outbox: inout Outbox) { self.stop(key, .moving, &outbox) }
 
+    /// Stops the runs that have a process, and returns whether all runs have ended and freed their keys.
+    mutating func stopAll(_ outbox: inout Outbox) -> Bool {
+        let keys = self.runs.compactMap { self.isRunning($0.key) ? $0.key : nil }
+        for key in keys.sorted() { self.stop(key, .requested, &outbox) }
+        return self.runs.isEmpty
+    }
+
     mutating func stopAsIdle(_ key: Key, _ outbox: inout Outbox) { self.stop(key, .idle, &outbox) }
 
     /// Stops a run that has exceeded its timeout.

@@ -300,7 +300,7 @@ extension Node {
     }
 
     /// Returns the reason why a host cannot be removed, such as the loss of the majority.
-    private func refusal(toRemove host: HostName) -> MembershipRefusal? {
+    func refusal(toRemove host: HostName) -> MembershipRefusal? {
         guard let configuration = self.configuration else { return .notInCluster }
         let others = self.members.filter { $0.host != host && !$0.isLeaving }.map(\.host)
         guard !others.isEmpty else { return .lastHost(host) }

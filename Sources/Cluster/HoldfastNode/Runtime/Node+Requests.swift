@@ -60,6 +60,7 @@ extension Node {
             self.submitWhenTimeKnown(ClusterClock.DeferredRequest(id: id, action: .time))
         case .admit(let admission): self.admit(admission, id)
         case .remove(let host): self.remove(host, id)
+        case .departure(let request): self.handle(request, id)
         case .drain(let host, let drain): self.drain(host, drain, id)
         case .rekey(let key): self.rekey(key, id)
         case .setVoters where configuration.engine != .builtin,

@@ -30,6 +30,16 @@ struct LocalSession: Sendable {
         case extended
     }
 
+    /// What this host wants to do with its sessions (M22).
+    enum Intent: Sendable {
+        case serve
+        /// It starts nothing, and stops its runs gracefully.
+        case stopRuns
+        /// It gives up its session, also under a guard that connects later, and opens no other.
+        case release
+    }
+
+    private(set) var intent = Intent.serve
     var settings: NodeSettings
     /// The address that this host advertises, or an empty string if it has none.
     var address: String
@@ -92,11 +102,13 @@ struct LocalSession: Sendable {
     /// Returns whether the lease and the guard currently permit launching a process.
     func mayLaunch(at now: ClockReading) -> Bool {
         guard case .serving(let lease) = self.phase, let link = self.guardLink,
-            !link.isShuttingDown,
-            !link.isFenced
+            !link.isShuttingDown, !link.isFenced, self.intent == .serve
         else { return false }
         return lease.mayLaunch(at: now)
     }
+
+    /// Whether this host is giving up its session, because it shuts down or leaves.
+    var isClosing: Bool { self.intent == .release || self.guardLink?.isShuttingDown == true }
 
     // MARK: Opening
 
@@ -104,6 +116,12 @@ struct LocalSession: Sendable {
     mutating func handleHello(
         _ hello: GuardHello, _ configuration: ClusterConfiguration?, _ outbox: inout Outbox
     ) -> [Output] {
+        var hello = hello
+        // M22: this host may have left its cluster while the guard was away.
+        if configuration == nil, hello.runs.isEmpty, let session = hello.session {
+            outbox.add(.sendToGuard(.retire(epoch: session.epoch)))
+            (hello.retiredThrough, hello.session, hello.isFenced) = (session.epoch, nil, false)
+        }
         self.guardLink = ConnectedGuard(
             hello: hello, isShuttingDown: hello.isShuttingDown, isFenced: hello.isFenced,
             session: hello.session)
@@ -128,7 +146,7 @@ struct LocalSession: Sendable {
                 return []
             }
             // S11: the guard guarantees that its processes belong to this session.
-            return self.serve(session.epoch, session.nonce, configuration, outbox.now)
+            return self.serve(session.epoch, session.nonce, configuration, &outbox)
         }
         // `didRelease` continues from here.
         if case .releasing = self.phase { return [] }
@@ -154,7 +172,7 @@ struct LocalSession: Sendable {
     /// While a session is being released, retries the release instead.
     mutating func readOrRetryRelease(_ outbox: inout Outbox) -> [Output] {
         if case .releasing(let epoch, let nonce) = self.phase { return self.release(epoch, nonce) }
-        guard case .reading = self.phase else { return [] }
+        guard case .reading = self.phase, self.intent == .serve else { return [] }
         outbox.timers.cancel(.readSession)
         // S11: a new session would only expire, unless the disk recovers.
         guard !self.isDiskStalled else {
@@ -192,7 +210,7 @@ struct LocalSession: Sendable {
     /// Handles the outcome of reading the local session register, and opens a new session if the
     /// previous one is closed.
     mutating func didRead(_ outcome: RegisterChangeOutcome, _ outbox: inout Outbox) -> [Output] {
-        guard case .reading = self.phase else { return [] }
+        guard case .reading = self.phase, self.intent == .serve else { return [] }
         switch outcome {
         case .chosen(let accepted):
             // The learner stops the agent if the record is unreadable (P20).
@@ -277,14 +295,15 @@ struct LocalSession: Sendable {
 
     /// Starts the lease after the guard has adopted the newly opened session.
     mutating func didAdopt(
-        _ epoch: Epoch, _ configuration: ClusterConfiguration?, _ now: EventTime
+        _ epoch: Epoch, _ configuration: ClusterConfiguration?, _ outbox: inout Outbox
     ) -> [Output] {
         guard case .adopting(epoch, let nonce) = self.phase, let configuration else { return [] }
-        return self.serve(epoch, nonce, configuration, now)
+        return self.serve(epoch, nonce, configuration, &outbox)
     }
 
     private mutating func serve(
-        _ epoch: Epoch, _ nonce: Nonce, _ configuration: ClusterConfiguration, _ now: EventTime
+        _ epoch: Epoch, _ nonce: Nonce, _ configuration: ClusterConfiguration,
+        _ outbox: inout Outbox
     ) -> [Output] {
         guard let link = self.guardLink else { return [] }
         // A renewal of an earlier session may never be confirmed, but the guard has just responded.
@@ -296,7 +315,9 @@ struct LocalSession: Sendable {
             LeaseholderState(
                 epoch: epoch, nonce: nonce, agentNumber: link.hello.agentNumber,
                 after: self.lastHeartbeat, settings: self.settings.lease,
-                voterCount: configuration.voters.count, now: now.clocks))
+                voterCount: configuration.voters.count, now: outbox.now.clocks))
+        // mutant m22IntentOutlastsGuard: ()
+        self.retireIfUnwanted(&outbox)
         return [.started(link.hello.runs)]
     }
 
@@ -477,6 +498,18 @@ struct LocalSession: Sendable {
 
     // MARK: Closing
 
+    mutating func setIntent(_ intent: Intent, _ outbox: inout Outbox) {
+        self.intent = intent
+        self.retireIfUnwanted(&outbox)
+        if case .reading = self.phase { outbox.setTimer(.readSession, after: .zero) }
+    }
+
+    /// Asks the guard to end all processes, after which `didRetire` releases the session.
+    private func retireIfUnwanted(_ outbox: inout Outbox) {
+        guard self.intent == .release, let id = self.id else { return }
+        outbox.add(.sendToGuard(.retire(epoch: id.epoch)))
+    }
+
     /// Handles a newly learned record of the local session register.
     mutating func didLearn(_ record: SessionRecord, _ outbox: inout Outbox) -> [Output] {
         if case .reading = self.phase { outbox.setTimer(.readSession, after: .zero) }
@@ -530,7 +563,7 @@ struct LocalSession: Sendable {
         switch self.phase {
         case .retiring(epoch, _): return self.startNextSession(&outbox)
         case .serving(let lease) where lease.epoch == epoch:
-            // The guard is shutting down, and has retired its session.
+            // The guard is shutting down, or this host is leaving.
             outbox.timers.cancel(.heartbeat)
             return [.ended] + self.release(epoch, lease.nonce)
         case .idle, .reading, .opening, .adopting, .serving, .retiring, .releasing, .ended:
@@ -556,7 +589,7 @@ struct LocalSession: Sendable {
             return self.startNextSession(&outbox)
         case .refused, .unknown, .notProposed:
             // Without a quorum, the session ends later, when the voters' lease timers expire.
-            let isRetried = self.guardLink.map { !$0.isShuttingDown } ?? (self.orphan != nil)
+            let isRetried = !self.isClosing && (self.guardLink != nil || self.orphan != nil)
             guard isRetried else { return self.startNextSession(&outbox) }
             outbox.setTimer(.readSession, after: self.retryDelay)
             return []

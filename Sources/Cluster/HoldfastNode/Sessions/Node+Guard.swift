@@ -9,7 +9,7 @@ extension Node {
         switch report {
         case .hello(let hello): self.handleGuardHello(hello)
         case .adopted(let epoch):
-            let outputs = self.session.didAdopt(epoch, self.configuration, self.now)
+            let outputs = self.session.didAdopt(epoch, self.configuration, &self.outbox)
             self.route(outputs)
         case .renewed(let epoch, let sequence, let isFenced):
             self.didRenew(epoch, sequence, isFenced: isFenced)
@@ -36,10 +36,7 @@ extension Node {
         case .fenced(let epoch): self.didFence(epoch)
         case .shuttingDown:
             self.session.guardWillExit(&self.outbox)
-            self.releaseDeferredWrites()
-            self.freeEndedTasks()
-            // C16: the dependents must not start elsewhere because these runs are still ready.
-            self.startScan(of: .keysOf(self.settings.host), .allKeys)
+            self.prepareToClose()
         case .stopping(let name):
             let outputs = self.runs.didStartStopping(name)
             self.route(outputs)
@@ -52,6 +49,14 @@ extension Node {
         // The driver relays the result to its client.
         case .controlled: break
         }
+    }
+
+    /// Sends the changes that were held back, because the session is about to end.
+    mutating func prepareToClose() {
+        self.releaseDeferredWrites()
+        self.freeEndedTasks()
+        // C16: the dependents must not start elsewhere because these runs are still ready.
+        self.startScan(of: .keysOf(self.settings.host), .allKeys)
     }
 
     private mutating func handleGuardHello(_ hello: GuardHello) {

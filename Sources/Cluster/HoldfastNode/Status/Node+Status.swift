@@ -153,6 +153,21 @@ package struct NodeStatus: Hashable, Sendable {
     }
 }
 
+extension NodeStatus {
+    /// The voters that are needed for a quorum, and from which no message has arrived recently.
+    package var silentVoters: [HostName] {
+        let silent = self.peers.filter {
+            $0.sinceLastMessage.map { $0 >= self.livenessTimeout } ?? true
+        }.map(\.host)
+        let lost = self.configuration?.voters.map(\.host).filter(silent.contains) ?? []
+        // Until a new voter has the rows, the previous voters are needed too.
+        guard lost.isEmpty, !self.recoverySources.isEmpty,
+            !self.recoverySources.contains(where: \.isVoter)
+        else { return lost }
+        return self.configuration?.previousVoters.map(\.host).filter(silent.contains) ?? []
+    }
+}
+
 extension Node {
     /// Whether this host belongs to a cluster.
     package var isInCluster: Bool { self.configuration != nil }

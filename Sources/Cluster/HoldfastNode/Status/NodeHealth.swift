@@ -105,6 +105,11 @@ extension Node {
             && self.externalStore.outage(at: now) == nil
     }
 
+    func isRejectedByPeers(at now: ClockReading) -> Bool {
+        self.isExcludedByRecovery(at: now)
+            || !self.refusals.removals.isEmpty && !self.awaitsSuccessor(at: now)
+    }
+
     package func health(_ detail: NodeHealthDetailOptions = .basic, at now: EventTime) -> NodeHealth
     {
         var health = NodeHealth(
@@ -124,12 +129,9 @@ extension Node {
             health.amnesicHosts.insert(host)
         }
         health.awaitsSuccessor = self.awaitsSuccessor(at: now.clocks)
-        health.isRejectedByPeers = self.isExcludedByRecovery(at: now.clocks)
-        if !health.isRejectedByPeers {
+        health.isRejectedByPeers = self.isRejectedByPeers(at: now.clocks)
+        if !self.isExcludedByRecovery(at: now.clocks) {
             health.foreignHosts = self.foreignVersions(at: now.clocks).keys.sorted()
-        }
-        if !self.refusals.removals.isEmpty, !health.awaitsSuccessor {
-            health.isRejectedByPeers = true
         }
         health.isOnHold = self.currentHold?.isHeld == true
         health.wasDeclaredLost =

@@ -27,6 +27,42 @@ extension EndToEndTests {
             }
         }
 
+        @Test(
+            "M22: A stopped guard makes leave fail in time, and the host stays",
+            .timeLimit(.minutes(3)))
+        func leaveWithStoppedGuard() throws {
+            try Cluster.runFormed { cluster in
+                let guardID = try #require(cluster.hosts[0].guardProcess).processID
+                try cluster.expectCommand(
+                    """
+                    kill -STOP \(guardID)
+                    holdfast leave >leave.out 2>&1 & sleep 2
+                    holdfast leave --destroy test 2>&1 | grep 'is in progress' &&
+                        holdfast remove h2 2>&1 | grep 'is in progress'
+                    refused=$?
+                    wait $!; status=$?
+                    kill -CONT \(guardID); cat leave.out
+                    [[ $refused == 0 && $status == 75 ]]
+                    """, prints: "the guard has not confirmed")
+                try cluster.apply("  web: {shell: sleep 1000, hosts: {require: {host: h1}}}")
+                #expect(try cluster.waitUntilRunning("web").host == "h1")
+            }
+        }
+
+        @Test(
+            "M22: A guard that was away during leave gives up its session", .timeLimit(.minutes(3)))
+        func leaveWithoutGuard() throws {
+            try Cluster.runFormed(Cluster.Options(size: 1)) { cluster in
+                let guardID = try #require(cluster.hosts[0].guardProcess).processID
+                try cluster.expectCommand("kill -STOP \(guardID)")
+                try cluster.hosts[0].restartAgent()
+                try cluster.expectCommand(
+                    "holdfast leave --destroy test; status=$?; kill -CONT \(guardID); exit $status")
+                try cluster.expectCommand(
+                    "sleep 1; holdfast init next && holdfast run web -- sleep 1000")
+            }
+        }
+
         @Test("Simultaneous leave commands on one host all get the result", .timeLimit(.minutes(3)))
         func simultaneousLeaves() throws {
             try Cluster.runFormed(Cluster.Options(size: 4)) { cluster in

@@ -61,6 +61,8 @@ package enum FaultProfile: String, CaseIterable, Sendable {
     case templates
     /// A host is reverted, cloned, rebuilt or revived, so that the cluster has a second side.
     case twins
+    /// Voters, non-voters and witnesses keep leaving and joining, on both kinds of engine.
+    case departures
     /// Partitions, with kills that take effect too late.
     ///
     /// This breaks an assumption, so violations are expected.
@@ -106,6 +108,12 @@ package enum FaultProfile: String, CaseIterable, Sendable {
             return settings
         case .supervision: return Self.supervision(seed)
         case .members: return Self.members(seed)
+        case .departures:
+            var settings = Self.members(seed)
+            (settings.hasDepartures, settings.initialMemberCount) = (true, settings.hostCount)
+            (settings.plan.memberChanges, settings.hasWitness) = (0.7, seed % 3 == 1)
+            if seed % 3 == 2 { settings.engine = .etcd }
+            return settings
         case .recovery: return Self.recovery(seed)
         case .stores: return Self.stores(seed)
         case .outages: return Self.outages(seed)

@@ -14,6 +14,8 @@ extension Simulation {
         switch (work, result) {
         case (.deploy(let request), .deployment(let result, _)):
             self.handle(result, of: request, on: host)
+        case (.depart(let departure, _, _), .departure(let outcome)):
+            self.finish(departure, outcome, on: host)
         case (.reserveAddresses(_, let run), _): self.finishReservation(of: run, result, on: host)
         case (.saveRevision(let key, let revision), .done):
             self.statistics.savedRevisions += 1
@@ -47,6 +49,7 @@ extension Simulation {
 
     /// Checks the chosen records at the end of a simulation, and requires a reply to all work.
     mutating func requireReconciled() {
+        self.requireDeparturesEnded()
         guard self.settings.hasControllers, self.violation == nil else { return }
         for key in self.controllers.jobs {
             self.checkAlerts(of: key)

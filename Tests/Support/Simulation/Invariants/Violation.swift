@@ -148,6 +148,8 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         case rollbackIsDetected = "I80"
         /// A restored cluster launches nothing before its release.
         case restoreStartsNothing = "I81"
+        /// `leave` and `remove` end, and a host that has left has no process and no data that the cluster needs.
+        case departureIsComplete = "I82"
         /// A view allocates each sequence number once, and none that a member knows to be in use.
         case allocatedOnce = "N3"
         /// A returned sequence number is durable on all members of the view.

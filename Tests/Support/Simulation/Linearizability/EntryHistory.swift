@@ -23,7 +23,7 @@ package struct EntryHistory: Sendable {
         let (entry, operation): (EntryID, Model.Operation)
         switch request {
         case .read, .change, .listKeys, .syncAll, .createCluster, .join, .admit, .remove, .drain,
-            .rekey,
+            .rekey, .departure,
             .setVoters, .setReplacementDelay,
             .rebalance, .recover, .restore, .backup, .syncClock, .listUnlearned:
             return

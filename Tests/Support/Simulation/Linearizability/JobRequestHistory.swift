@@ -39,7 +39,7 @@ package struct JobRequestHistory: Sendable {
             self.pending[id] = PendingRequest(
                 key: key, client: client, requestedAt: time, change: operationID)
         case .readEntry, .changeEntry, .listKeys, .syncAll, .createCluster, .join, .admit, .remove,
-            .drain, .rekey, .setVoters, .setReplacementDelay,
+            .drain, .rekey, .departure, .setVoters, .setReplacementDelay,
             .rebalance, .recover, .restore, .backup, .syncClock, .listUnlearned:
             break
         }

@@ -36,7 +36,8 @@ struct ResponseChecker: Sendable {
         switch request {
         case .read(let target), .change(let target, _): register = .key(target)
         case .setVoters, .setReplacementDelay: waitsForStateTransfer = true
-        case .createCluster, .join, .admit, .remove, .drain, .rekey, .rebalance, .recover, .restore,
+        case .createCluster, .join, .admit, .remove, .drain, .rekey, .departure, .rebalance,
+            .recover, .restore,
             .backup,
             .syncClock:
             break

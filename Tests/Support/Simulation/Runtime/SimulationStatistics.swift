@@ -77,6 +77,7 @@ package struct SimulationStatistics: Equatable, Sendable {
     /// The number of hosts that joined the cluster.
     package var admissions = 0
     package var removals = 0
+    package var departures = 0
     /// The number of disks that were lost, including those that later returned in another machine.
     package var lostDisks = 0
     package var returnedDisks = 0
@@ -182,7 +183,8 @@ package struct SimulationStatistics: Equatable, Sendable {
             ("requests", \.requests), ("ends of bindings", \.bindingEnds),
             ("responses", \.responses),
             ("reconfigurations", \.reconfigurations), ("hosts admitted", \.admissions),
-            ("hosts removed", \.removals), ("disks lost", \.lostDisks),
+            ("hosts removed", \.removals), ("hosts that left", \.departures),
+            ("disks lost", \.lostDisks),
             ("disks returned", \.returnedDisks), ("handshakes refused", \.refusedHandshakes),
             ("lock requests", \.lockRequests),
             ("locks granted", \.lockGrants),

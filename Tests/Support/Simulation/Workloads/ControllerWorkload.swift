@@ -7,6 +7,8 @@ import HoldfastRecords
 struct ControllerWorkload: Sendable {
     enum Event: Sendable {
         case wake
+        /// The agent re-executes after `leave`.
+        case restart(isEmptied: Bool)
         /// A client's work reaches the controllers.
         case submit(ControllerOperation)
         /// A request reaches the node.

@@ -126,6 +126,7 @@ extension Simulation {
         case .join: "enter a cluster"
         case .admit(let admission): "admit \(admission.host)"
         case .remove(let host): "remove \(host)"
+        case .departure(let request): "\(request)"
         case .rekey: "rotate the host key"
         case .drain(let host, let drain): "\(drain == nil ? "undrain" : "drain") \(host)"
         case .setReplacementDelay(let delay):

@@ -180,6 +180,7 @@ extension Simulation {
             self.log(host, "control", "sends: \(Self.text(ofController: request))")
             self.deliverToAgent(host, .requested(self.controllers.lastRequest, request))
         case .submit(let work): self.submit(work, on: host)
+        case .restart(let isEmptied): self.restartAfterLeaving(host, isEmptied: isEmptied)
         case .wake:
             guard let due = self.controllers.agents[host]?.wakesAt, due <= self.now else { return }
             self.controllers.agents[host]?.wakesAt = nil
@@ -244,7 +245,8 @@ extension Simulation {
             let isText = put.value.first == UInt8(ascii: "{")
             return "put \(entry) if \(put.condition): "
                 + (isText ? String(decoding: put.value, as: UTF8.self) : "\(put.value.count) bytes")
-        case .read, .change(_, .decideMove), .change(_, .deploy): return Self.text(request)
+        case .read, .change(_, .decideMove), .change(_, .deploy), .departure, .remove, .drain:
+            return Self.text(request)
         case .change(let key, _) where key.text.hasPrefix(TemplateCheckerState.name):
             return Self.text(request)
         case .change(_, .run(let spec)) where spec.task == nil: return Self.text(request)

@@ -194,12 +194,12 @@ extension Simulation {
 
     private mutating func changeMembers() {
         let host = self.random.below(self.hosts.count)
-        switch self.random.below(16) {
+        switch self.settings.hasDepartures ? 3 + self.random.below(4) : self.random.below(16) {
         case 0..<5:
             self.join(host, replacing: self.random.chance(0.3) ? self.random.pick(self.names) : nil)
         case 5..<7:
             self.statistics.removals += 1
-            self.request(.remove(self.names[host]), on: self.random.below(self.hosts.count))
+            self.drawDeparture(of: host)
         case 7 where self.random.chance(0.3):
             let delay = self.random.pick([nil, Duration.seconds(1), .seconds(3)])
             self.request(.setReplacementDelay(delay), on: host)
