@@ -375,6 +375,27 @@ struct TidyTests {
         }
     }
 
+    /// A callback or a component that is assigned after construction can be forgotten, and the agent still compiles.
+    @Test("The components of the agent get their connections at construction")
+    func connections() throws {
+        let pattern =
+            /^    (package )?(weak )?var \w+: [^{]*(->|(Service|Controller|Driver|Handler|Manager|Router|Relay|Client|Network)\b\??)[^{]*(= \{.*)?$/
+        #expect("    package var onAudit: (String) -> Void = { _ in }".contains(pattern))
+        #expect("    var jobs: JobService?".contains(pattern))
+        // The callbacks of one request or socket change as it proceeds.
+        let exempt = [
+            "CancellableReply", "ChannelSplice", "ResponseStreamBuffer", "ProxySocketEndpoint",
+        ]
+        for file in try SourceFile.all(in: "Sources/Agent")
+        where !file.path.contains("/HoldfastSpec/")
+            && !exempt.contains(where: { file.path.hasSuffix("/\($0).swift") })
+        {
+            for (number, line) in file.code(with: "var ") where line.contains(pattern) {
+                Issue.record("\(file.path):\(number): make it a constant that the initializer sets")
+            }
+        }
+    }
+
     @Test("Every source file has fewer than 699 lines")
     func fileLength() throws {
         for file in try SourceFile.all(in: "Sources") {

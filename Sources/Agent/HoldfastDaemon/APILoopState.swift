@@ -28,7 +28,6 @@ package final class APILoopState {
     private let remoteAPI: HostConfiguration.RemoteAPI?
     private let ports: JobPortProxyController
     package let services: APIServices
-    private let logs: LogRelay
     private let processes: BoundProcessWatcher
     private let numbers: HostSequenceNumberController
     private let problems: HostProblemReporter
@@ -49,12 +48,9 @@ package final class APILoopState {
     ) {
         self.onFirstGuard = onFirstGuard
         self.node = node
-        let relay = LogRelay(
-            loop: node.loop, logs: node.logs, host: configuration.name
-        ) { message, host in node.send(.log(message), to: host) }
         let processes = BoundProcessWatcher(node: node, logger: logger)
         let service = APIServices(
-            node: node, hostInfo: hostInfo, relay: relay, sequences: sequences,
+            node: node, hostInfo: hostInfo, sequences: sequences,
             processes: processes,
             restart: AgentReexec(directory: configuration.dataDirectory) { [loop = node.loop] in
                 // Delay the re-exec so that the API response is sent first.
@@ -69,18 +65,16 @@ package final class APILoopState {
         )
         self.numbers.start(sequences)
         FloatingAddressController(node: node, configuration)
-        node.controllers.jobs = service.jobs
         self.problems = HostProblemReporter(service.cluster)
         self.problems.start()
         let ports = JobPortProxyController(
             APIServiceContext(node: node, hostInfo: hostInfo), service.jobs.locator, configuration,
             portListeners)
         self.ports = ports
-        service.attach.ports = ports
         let audit = AuditTrail(node: node)
         let policy = HostJobLaunchPolicy(configuration, agentUserID: getuid())
         let prerequisites = PrerequisiteService(service.cluster.context, policy: policy)
-        (self.services, self.logs, self.processes) = (service, relay, processes)
+        (self.services, self.processes) = (service, processes)
         (self.audit, self.prerequisites) = (audit, prerequisites)
         self.remoteAPI = configuration.api
         let dashboard = MetricsService(service).makeRouter(prerequisites: prerequisites)
@@ -99,9 +93,11 @@ package final class APILoopState {
             path: configuration.socket,
             access: access ?? APIAuthorizationPolicy(configuration.access),
             limits: limits,
-            router: service.makeRouter(policy: policy, prerequisites: prerequisites),
-            on: node.loop
-        ) { report in
+            router: service.makeRouter(policy: policy, prerequisites: prerequisites, ports: ports),
+            dashboard: dashboard, auditsValues: configuration.auditsValues, on: node.loop
+        ) { user, record in
+            audit.append(record, by: user)
+        } onFault: { report in
             logger.warning(
                 "rejected API requests",
                 metadata: [
@@ -109,9 +105,6 @@ package final class APILoopState {
                     "count": "\(report.count)",
                 ])
         }
-        self.server.dashboard = dashboard
-        self.server.onAudit = { audit.append($1, by: $0) }
-        self.server.auditsValues = configuration.auditsValues
     }
 
     /// Delivers a notification from the lease loop to everything that it concerns.
@@ -173,7 +166,7 @@ package final class APILoopState {
 
     private func receive(_ message: OpaquePeerMessage, from host: HostName) {
         switch message {
-        case .log(let message): self.logs.receive(message, from: host)
+        case .log(let message): self.node.logRelay.receive(message, from: host)
         case .audit(let batch): self.audit.receive(batch, from: host)
         case .port(let message): self.ports.receive(message, from: host)
         case .control(let message): self.services.control.relay.receive(message, from: host)

@@ -127,13 +127,7 @@ package final class Agent: Sendable {
         }
         StoredHostName.recordMachine(in: self.configuration.dataDirectory)
         let security = try PeerTLSContext(key)
-        var partialInfo = HostInfo(
-            self.configuration, acceptor: durable.acceptor, security: security)
-        partialInfo.crashHistory = CrashHistory(
-            socket: self.configuration.socket, at: WallClock.read())
-        partialInfo.advice = self.startupAdvice
-        partialInfo.configurationFile = ConfigurationFile.absolutePath(self.source.file)
-        partialInfo.store = StoreDriver(self.configuration)
+        let crashHistory = CrashHistory(socket: self.configuration.socket, at: WallClock.read())
         try LogDirectory.create(self.configuration.logsDirectory)
         let (loop, state) = (self.loop, self.leaseLoopState)
         let apiLoop = self.apiGroup.next()
@@ -169,13 +163,13 @@ package final class Agent: Sendable {
             })
         CurrentThread.disableRealtimePriority()
         let sequences = self.startSequences(commands)
-        partialInfo.sequences = sequences
-        let hostInfo = partialInfo
+        let hostInfo = HostInfo(
+            self.source, acceptor: durable.acceptor, security: security, crashHistory: crashHistory,
+            advice: self.startupAdvice, sequences: sequences)
         let health = try loop.submit {
             let components = self.assemble(
-                durable, security, committer, hostInfo.store, vmClock, logs, notifications, state,
+                durable, security, committer, hostInfo, vmClock, logs, notifications, state,
                 on: loop)
-            components.driver.sequences = sequences
             state.value = components
             commands.open { components.driver.handle($0) }
             return components.driver.node.health(at: NodeDriver.now())
@@ -184,14 +178,14 @@ package final class Agent: Sendable {
         let client = try apiLoop.flatSubmit {
             let node = APILoopNodeClient(
                 host: self.configuration.name, health: health, commands: commands, logs: logs,
-                dataLoop: self.dataGroup.next(), lockClients: self.lockClients, logger: self.logger,
+                dataLoop: self.dataGroup.next(), lockClients: self.lockClients,
+                addresses: self.addressPlan, logger: self.logger,
                 loop: apiLoop)
             node.rejectedConfiguration = self.source.rejection.map {
                 .init(
                     file: ConfigurationFile.absolutePath(self.source.file),
                     copy: ConfigurationFile.absolutePath(self.source.lastGood.path), reason: $0)
             }
-            node.addresses = self.addressPlan.map { AdvertisedAddressManager(node: node, plan: $0) }
             let client = NIOLoopBound(node, eventLoop: apiLoop)
             // The node client and the API state live as long as the process.
             let api = APILoopState(
@@ -341,14 +335,14 @@ package final class Agent: Sendable {
 
     private func assemble(
         _ durable: DurableAcceptorState, _ security: PeerTLSContext, _ committer: GroupCommitter,
-        _ store: StoreDriver?, _ vmClock: VMPauseAndCloneDetector?,
+        _ hostInfo: HostInfo, _ vmClock: VMPauseAndCloneDetector?,
         _ logs: LogCollector, _ notifications: Mailbox<NodeNotification>,
         _ state: NIOLoopBoundBox<LeaseLoopState?>,
         on loop: any EventLoop
     ) -> LeaseLoopState {
-        let configuration = self.configuration
-        let peers = PeerEventHandler(logger: self.logger) { frame, host in
-            state.value?.receive(frame, from: host)
+        let (configuration, store) = (self.configuration, hostInfo.store)
+        let peers = PeerEventHandler(logger: self.logger, notifications: notifications) {
+            state.value?.driver
         }
         var randomness = SystemRandomness.seed()
         let incarnation = randomness.next()
@@ -359,17 +353,18 @@ package final class Agent: Sendable {
                 directoryID: durable.acceptor,
                 listenAddress: addresses.listen, advertisedAddress: addresses.advertised,
                 silenceTimeout: configuration.lease.heartbeatInterval * 3, security: security,
-                listeners: self.listeners, loop: loop, delegate: peers)
-        }
-        network?.savedAddresses = self.addressPlan?.book.peers ?? [:]
-        network?.onRouteChange = { notifications.post(.route($0, $1)) }
-        network?.onProxyConnection = { [portListeners = self.portListeners] descriptor, hasPass in
-            portListeners.eventLoop.execute {
-                if portListeners.value?.proxy.adopt(descriptor, hasPass: hasPass) == nil {
-                    close(descriptor)
+                listeners: self.listeners, loop: loop, delegate: peers
+            ) { [portListeners = self.portListeners] descriptor, hasPass in
+                portListeners.eventLoop.execute {
+                    if portListeners.value?.proxy.adopt(descriptor, hasPass: hasPass) == nil {
+                        close(descriptor)
+                    }
                 }
+            } onRouteChange: {
+                notifications.post(.route($0, $1))
             }
         }
+        network?.savedAddresses = self.addressPlan?.book.peers ?? [:]
         var settings = Self.settings(configuration, incarnation: incarnation)
         settings.address = self.addressPlan.map { "\($0.advertised)" } ?? ""
         settings.labels = FloatingAddressController.labels(of: configuration) ?? settings.labels
@@ -381,26 +376,17 @@ package final class Agent: Sendable {
             settings: settings,
             durable: durable, randomness: randomness, now: NodeDriver.now())
         let driver = NodeDriver(
-            node: node, committer: committer, network: network,
+            node: node, committer: committer, network: network, peerEvents: peers,
+            sequences: hostInfo.sequences,
             launchSpecBuilder: LaunchSpecBuilder(
                 host: configuration.name,
                 policy: HostJobLaunchPolicy(configuration, agentUserID: getuid()),
                 threads: self.threads, loop: loop),
             vmClock: vmClock, logs: logs, notifications: notifications, lease: configuration.lease,
-            logger: self.logger, loop: loop)
-        peers.onDown = { notifications.post(.disconnected($0, at: NodeDriver.now())) }
-        peers.onHandshake = { event in
-            loop.execute { state.value?.driver.step(.handshake(event)) }
-        }
-        peers.driver = driver
-        driver.peerEvents = peers
-        driver.onStoreRequest = { request in
+            logger: self.logger, loop: loop
+        ) { request in
             store?.perform(request) { event in loop.execute { state.value?.driver.step(event) } }
-        }
-        peers.onUnauthenticatedRequest = { request, completion in
-            state.value?.driver.handle(request: request, completion)
-        }
-        driver.onHalt = { failure in
+        } onHalt: { failure in
             self.terminate(
                 self.startupAdvice.explain(failure, members: state.value?.driver.node.members ?? [])
             )
@@ -492,9 +478,5 @@ private final class LeaseLoopState {
         }
         self.driver.start(guardChannel: self.guardChannel)
         self.guardChannel.start()
-    }
-
-    func receive(_ frame: [UInt8], from host: HostName) {
-        self.driver.receive(frame, from: host)
     }
 }

@@ -25,16 +25,16 @@ package final class APIServer {
 
     package let router: Router
     /// The pages of the dashboard, which clients of the API find under `/ui/`.
-    package var dashboard: Router?
+    private let dashboard: Router?
     let scheduler: FairRequestScheduler
     let loop: any EventLoop
     let userNames: UserNameCache
     /// The thread that decodes large request bodies, one at a time in order of arrival.
     private(set) var decodingPool = NIOThreadPool(numberOfThreads: 1)
     /// Receives each audit record with a description of its user.
-    package var onAudit: (_ user: String, AuditRecord) -> Void = { _, _ in }
+    let onAudit: (_ user: String, AuditRecord) -> Void
     /// Whether key-value writes and sequence allocations are audited.
-    package var auditsValues = false
+    let auditsValues: Bool
 
     private let onFault: (ClientIncidentReport) -> Void
     private var faultThrottle = ClientIncidentLogThrottle()
@@ -51,15 +51,17 @@ package final class APIServer {
     /// the event loop with rate-limited reports that are suitable for logging.
     package init(
         path: String, access: APIAuthorizationPolicy, limits: APILimits = APILimits(),
-        router: Router, on loop: any EventLoop,
-        onFault: @escaping (ClientIncidentReport) -> Void = { _ in }
+        router: Router, dashboard: Router?, auditsValues: Bool, on loop: any EventLoop,
+        onAudit: @escaping (_ user: String, AuditRecord) -> Void,
+        onFault: @escaping (ClientIncidentReport) -> Void
     ) {
         loop.preconditionInEventLoop()
         self.path = path
         self.access = access
         self.limits = limits
         self.quotas = UserQuotas(limits.fittedToDescriptorLimit, agentUserID: access.agentUserID)
-        self.router = router
+        (self.router, self.dashboard) = (router, dashboard)
+        (self.auditsValues, self.onAudit) = (auditsValues, onAudit)
         self.loop = loop
         self.scheduler = FairRequestScheduler(loop: loop)
         self.userNames = UserNameCache(loop: loop)

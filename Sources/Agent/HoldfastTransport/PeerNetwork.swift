@@ -26,11 +26,11 @@ package final class PeerNetwork {
     /// Receives each inbound socket that is meant for the `PortProxy`.
     ///
     /// The socket is not authenticated yet.
-    package var onProxyConnection: ((CInt, _ hasPass: Bool) -> Void)?
+    let onProxyConnection: ((CInt, _ hasPass: Bool) -> Void)?
     /// Called when the state of a peer's connections changes.
     ///
     /// The state is `nil` after the peer is removed.
-    package var onRouteChange: ((HostName, PeerConnectionState?) -> Void)?
+    private let onRouteChange: (HostName, PeerConnectionState?) -> Void
     /// The address to advertise in hellos, or `nil` to advertise the listening address.
     package var advertisedAddress: PeerAddress?
     /// Peer addresses that worked before a restart.
@@ -106,12 +106,16 @@ package final class PeerNetwork {
     ///   - listeners: The provider of the listening socket.
     ///   - loop: The event loop on which all calls are made, including this one.
     ///   - delegate: The receiver of all callbacks. It is retained until `stop`.
+    ///   - onProxyConnection: The receiver of the proxy's sockets, or `nil` to close them.
+    ///   - onRouteChange: The receiver of the state of each peer's connections.
     package init(
         localHost: HostName, incarnation: UInt64, directoryID: Identifier128,
         listenAddress: PeerAddress,
         advertisedAddress: PeerAddress? = nil, silenceTimeout: Duration, security: PeerTLSContext,
         listeners: Listeners = Listeners(),
-        loop: any EventLoop, delegate: any PeerNetworkDelegate
+        loop: any EventLoop, delegate: any PeerNetworkDelegate,
+        onProxyConnection: ((CInt, _ hasPass: Bool) -> Void)?,
+        onRouteChange: @escaping (HostName, PeerConnectionState?) -> Void
     ) {
         loop.preconditionInEventLoop()
         self.localHost = localHost
@@ -124,6 +128,7 @@ package final class PeerNetwork {
         self.advertisedAddress = advertisedAddress
         self.loop = loop
         self.delegate = delegate
+        (self.onProxyConnection, self.onRouteChange) = (onProxyConnection, onRouteChange)
     }
 
     /// Updates the set of peers, connecting to new ones and disconnecting from those that are no
@@ -186,7 +191,7 @@ package final class PeerNetwork {
                 advertised: peer.link.addresses.advertised, verified: peer.link.addresses.verified,
                 isConnected: peer.link.isUp, inbound: peer.inboundRoute, isOneWay: peer.isOneWay)
         }
-        self.onRouteChange?(host, route)
+        self.onRouteChange(host, route)
     }
 
     private func removePeer(_ host: HostName) {

@@ -45,14 +45,14 @@ extension TransportTests {
             let (listed, working) = (try PeerAddress("10.0.0.2:1"), try PeerAddress("10.0.1.2:1"))
             let known = try await loop.submit {
                 let (recorder, b) = (PeerEventRecorder(), try HostName("b"))
+                var verified: PeerAddress?
                 let network = PeerNetwork(
                     localHost: try HostName("a"), incarnation: 1,
                     directoryID: PeerTestHost.directory,
                     listenAddress: try PeerAddress("127.0.0.1:1"), silenceTimeout: .seconds(1),
                     security: try TestHostKey.key.tlsContext(of: "a"), loop: loop,
-                    delegate: recorder)
-                var verified: PeerAddress?
-                network.onRouteChange = { verified = $1?.verified }
+                    delegate: recorder, onProxyConnection: nil,
+                    onRouteChange: { verified = $1?.verified })
                 func list(directory: UInt64, key: UInt64) -> PeerAddress? {
                     let peer = PeerInfo(
                         host: b, directoryID: Identifier128(high: 0, low: directory),

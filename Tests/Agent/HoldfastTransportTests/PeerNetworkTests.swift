@@ -367,7 +367,8 @@ extension TransportTests {
                             localHost: local, incarnation: 1, directoryID: PeerTestHost.directory,
                             listenAddress: listen, silenceTimeout: .seconds(1), security: security,
                             loop: loop,
-                            delegate: PeerEventRecorder()
+                            delegate: PeerEventRecorder(), onProxyConnection: nil,
+                            onRouteChange: { _, _ in }
                         ).start()
                     }.get()
                 }

@@ -19,7 +19,7 @@ struct ProxyStreamResourceLimitsTests {
         private let key: Key
         private let listeners: NIOLoopBound<JobPortListeners>
 
-        init() throws {
+        init(onMemoryFreed: @escaping @Sendable () -> Void = {}) throws {
             self.job = try RawSocket(listeningAt: 0)
             var bytes: CInt = 128 * 1024
             setsockopt(self.job.descriptor, SOL_SOCKET, SO_RCVBUF, &bytes, 4)
@@ -32,7 +32,7 @@ struct ProxyStreamResourceLimitsTests {
             self.listeners = try loop.submit {
                 let proxy = PortProxy(
                     host: host, security: security, loop: loop, onDemand: { _ in },
-                    socketBelongsToRun: { _, _ in true })
+                    socketBelongsToRun: { _, _ in true }, onMemoryFreed: onMemoryFreed)
                 var route = PortProxy.Route(token: 1)
                 (route.host, route.targets) = (host, [PortProxy.mainPort: target])
                 proxy.set(route, of: key)
@@ -108,7 +108,7 @@ struct ProxyStreamResourceLimitsTests {
 
     @Test("The windows of one job use at most half of the pool, and each keeps its minimum")
     func poolSharing() {
-        let budget = ProxyStreamResourceLimits(loop: PeerTestHost.group.next())
+        let budget = ProxyStreamResourceLimits(loop: PeerTestHost.group.next()) {}
         let share = ProxyStreamResourceLimits.JobShare()
         var random = SeededRandom(seed: 1)
         var windows = [Int](repeating: ProxyStreamFrame.initialWindow, count: 2000)
@@ -134,7 +134,8 @@ struct ProxyStreamResourceLimitsTests {
 
     @Test("Stalled clients stay within the pool, block no other stream, and release memory")
     func stalledClients() async throws {
-        let port = try ProxiedPort()
+        let freed = PeerTestHost.group.next().makePromise(of: Void.self)
+        let port = try ProxiedPort { freed.succeed() }
         defer { port.stop() }
         var streams = try (0..<100).map { _ in try port.connect() }
         Self.fill(streams.map(\.job))
@@ -151,8 +152,6 @@ struct ProxyStreamResourceLimitsTests {
                 #expect(client.read(Self.block.count) == Self.block)
             }
         }
-        let freed = PeerTestHost.group.next().makePromise(of: Void.self)
-        try port.withProxy { $0.onMemoryFreed { freed.succeed() } }
         streams = []
         #expect(try port.waitForBudget(Self.isUnused))
         let timeout = PeerTestHost.group.next().scheduleTask(in: .seconds(30)) {

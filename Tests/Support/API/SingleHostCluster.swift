@@ -86,14 +86,15 @@ package final class SingleHostCluster: Sendable {
                 settings: settings, durable: durable, randomness: SeededRandom(seed: seed),
                 now: NodeDriver.now())
             let driver = NodeDriver(
-                node: node, committer: self.committer, network: nil,
+                node: node, committer: self.committer, network: nil, peerEvents: nil,
+                sequences: fakeGuard == nil ? nil : self.sequences,
                 launchSpecBuilder: LaunchSpecBuilder(
                     host: host, policy: Self.policy { $0.users = .any }, threads: self.threads,
                     loop: self.driverLoop),
                 vmClock: clock.flatMap { VMPauseAndCloneDetector(path: $0) }, logs: logs,
                 notifications: notifications, lease: settings.lease, logger: logger,
-                loop: self.driverLoop)
-            driver.onHalt = { failure in self.failures.withLock { $0.append(failure.why) } }
+                loop: self.driverLoop, onStoreRequest: { _ in },
+                onHalt: { failure in self.failures.withLock { $0.append(failure.why) } })
             self.driver.value = driver
             commands.open { driver.handle($0) }
             if fakeGuard != nil {
@@ -103,7 +104,6 @@ package final class SingleHostCluster: Sendable {
                 ) { _, _ in }
                 self.sequenceDriver.value = sequences
                 sequenceCommands.open { sequences.handle($0) }
-                driver.sequences = self.sequences
             }
             driver.start(guardChannel: fakeGuard ?? FakeGuard())
             fakeGuard?.connect { report, pipe in
@@ -114,6 +114,7 @@ package final class SingleHostCluster: Sendable {
         try self.loop.submit {
             let client = APILoopNodeClient(
                 host: host, health: health, commands: commands, logs: logs, lockClients: nil,
+                addresses: nil,
                 logger: logger, loop: self.loop)
             self.client.value = client
             notifications.open { [api = self.api] in api.value?.receive($0) ?? client.receive($0) }

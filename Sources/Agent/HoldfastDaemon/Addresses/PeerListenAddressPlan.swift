@@ -4,7 +4,7 @@ import HoldfastSpec
 import HoldfastStorage
 
 /// The address on which the agent listens for peers, and the address that it advertises at startup.
-struct PeerListenAddressPlan: Sendable {
+package struct PeerListenAddressPlan: Sendable {
     let listen: PeerAddress
     let advertised: PeerAddress
     /// Whether the agent chooses the advertised address because the host configuration does not fix

@@ -16,8 +16,6 @@ struct AlertHookJobBuilder {
     private static let excerptTimeout = TimeAmount.seconds(3)
 
     let node: APILoopNodeClient
-    /// The service that reads the logs, or `nil` to omit them.
-    let jobs: JobService?
 
     /// Reads the logs, and calls `completion` with the job after at most `excerptTimeout`.
     func build(
@@ -42,7 +40,8 @@ struct AlertHookJobBuilder {
         let token = update.state.token
         let key = self.slot(of: update) ?? update.key
         // The hook runs as the job's user, who must not see the output of runs under another user.
-        guard let jobs = self.jobs,
+        let host = update.state.host.flatMap { try? HostName($0) }
+        guard host.map(self.node.cache.hosts.contains) != false,
             token > self.node.cache.keys[key]?.record.job?.visibleRunFloor ?? .max
         else {
             return completion("")
@@ -63,9 +62,9 @@ struct AlertHookJobBuilder {
         }
         self.node.loop.assumeIsolated().scheduleTask(in: Self.excerptTimeout, end)
         let query = LogQuery(
-            lines: Self.excerptLines, host: update.state.host.flatMap { try? HostName($0) },
+            lines: Self.excerptLines, host: host,
             filter: JobLogReadOptions(runs: token...token))
-        cancel = jobs.logs(key, query, refusal: { _ in nil }) { signal in
+        cancel = self.node.mergeLogs(of: key, query, above: 0) { signal in
             switch signal {
             case .opened: break
             case .element(let event): append(event)

@@ -52,10 +52,14 @@ package final class APILoopNodeClient {
     let logger: Logger
     /// The driver of all controllers, which lives as long as this client.
     lazy var controllers = ControllerDriver(node: self)
+    /// The reader of the job logs of all hosts.
+    private(set) lazy var logRelay = LogRelay(loop: self.loop, logs: self.logs, host: self.host) {
+        self.send(.log($0), to: $1)
+    }
 
     /// The manager of this host's and its peers' addresses, or `nil` if this host does not listen
     /// for peers.
-    var addresses: AdvertisedAddressManager?
+    private(set) var addresses: AdvertisedAddressManager?
     /// The connections of lock clients, shared with the guard channel.
     let lockClients: LockClientConnections?
 
@@ -75,11 +79,13 @@ package final class APILoopNodeClient {
     ///   - logs: The collector of job output.
     ///   - dataLoop: The loop that may block on the data directory, by default the log loop.
     ///   - lockClients: The connections that the guard channel shares, or `nil` without a real guard.
+    ///   - addresses: The addresses at which this host listens for peers, if it does.
     ///   - logger: The logger for cluster events.
     ///   - loop: The API loop.
     package init(
         host: HostName, health: NodeHealth, commands: Mailbox<NodeCommand>, logs: LogCollector,
-        dataLoop: (any EventLoop)? = nil, lockClients: LockClientConnections?, logger: Logger,
+        dataLoop: (any EventLoop)? = nil, lockClients: LockClientConnections?,
+        addresses: PeerListenAddressPlan?, logger: Logger,
         loop: any EventLoop
     ) {
         precondition(commands.loop !== loop, "user requests must not run on the lease loop")
@@ -94,6 +100,7 @@ package final class APILoopNodeClient {
         self.blocking = BlockingWorkPool(loop: loop)
         self.logger = logger
         self.loop = loop
+        self.addresses = addresses.map { AdvertisedAddressManager(node: self, plan: $0) }
     }
 
     /// Runs work that may block on the data directory, and then `completion` on the API loop (D6).

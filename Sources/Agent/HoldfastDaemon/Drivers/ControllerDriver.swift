@@ -17,9 +17,6 @@ final class ControllerDriver {
         return settings
     }
 
-    /// The service that reads the log lines that alerts quote.
-    var jobs: JobService?
-
     private let node: APILoopNodeClient
     private var manager: ControllerManager
     private lazy var timer = WakeUpTimer(loop: self.node.loop) { self.wake() }
@@ -100,7 +97,7 @@ final class ControllerDriver {
         switch effect {
         case .send(let id, let request): self.node.request(request) { self.receive($0, for: id) }
         case .runAlertHook(let id, let key, let message):
-            AlertHookJobBuilder(node: self.node, jobs: self.jobs).build(message, as: key) { job in
+            AlertHookJobBuilder(node: self.node).build(message, as: key) { job in
                 self.node.request(.change(key, .run(job))) { response in
                     if !response.confirmsRun { self.warnAboutUnsent(message) }
                     self.receive(response, for: id)

@@ -1,6 +1,6 @@
 import HoldfastAddresses
 package import HoldfastCore
-import HoldfastEngine
+package import HoldfastEngine
 package import HoldfastGuardCore
 import HoldfastHandshake
 package import HoldfastLinux
@@ -40,9 +40,7 @@ package final class NodeDriver {
     /// The mailbox for notifications to the API loop.
     private let notifications: Mailbox<NodeNotification>
     /// The client that receives the sequence messages of other hosts.
-    ///
-    /// Set it before calling `start`.
-    package var sequences: IDSequenceAllocatorClient?
+    private let sequences: IDSequenceAllocatorClient?
     private var members: [Member] = []
     /// The version of the configuration whose standing peers the network has.
     private var standingVersion: UInt64?
@@ -51,13 +49,13 @@ package final class NodeDriver {
     private var joinReplies: [UInt64: ([UInt8]) -> Void] = [:]
     private var lastJoinRequestID: UInt64 = 0
     /// The handler that tracks which peers reject this host, and why.
-    var peerEvents: PeerEventHandler?
+    private let peerEvents: PeerEventHandler?
     /// Starts a call to the external store, whose result must be passed to `step`.
-    var onStoreRequest: ((StoreRequest) -> Void)?
+    private let onStoreRequest: (StoreRequest) -> Void
     /// The keys that the guard last reported as stuck (G11).
     private var stuckKeys: [Key] = []
     /// Called with a fatal error, after which the process must exit.
-    package var onHalt: ((any UserFacingError) -> Void)?
+    private let onHalt: (any UserFacingError) -> Void
 
     private lazy var wakeUp = WakeUpTimer(loop: self.loop) { [weak self] in self?.step(.timerFired)
     }
@@ -86,12 +84,16 @@ package final class NodeDriver {
 
     package init(
         node: consuming Node, committer: GroupCommitter, network: PeerNetwork?,
+        peerEvents: PeerEventHandler?, sequences: IDSequenceAllocatorClient?,
         launchSpecBuilder: LaunchSpecBuilder, vmClock: VMPauseAndCloneDetector? = nil,
         logs: LogCollector,
         notifications: Mailbox<NodeNotification>, lease: LeaseSettings, logger: Logger,
-        loop: any EventLoop
+        loop: any EventLoop, onStoreRequest: @escaping (StoreRequest) -> Void,
+        onHalt: @escaping (any UserFacingError) -> Void
     ) {
         self.node = node
+        (self.peerEvents, self.sequences) = (peerEvents, sequences)
+        (self.onStoreRequest, self.onHalt) = (onStoreRequest, onHalt)
         self.committer = committer
         self.network = network
         self.launchSpecBuilder = launchSpecBuilder
@@ -353,7 +355,7 @@ package final class NodeDriver {
                 self.network?.sendBulk(frame, to: host)
             case .normal, .bulk: self.network?.send(frame, to: host)
             }
-        case .callStore(let request): self.onStoreRequest?(request)
+        case .callStore(let request): self.onStoreRequest(request)
         case .sendToGuard(let request): self.pendingGuardRequests.append(request)
         case .lookUpAccount(let user, let group, let mayReuse):
             self.launchSpecBuilder.prefetchAccount(user: user, group: group, mayReuse: mayReuse)
@@ -383,7 +385,7 @@ package final class NodeDriver {
             }
         case .lock(let id, let update): self.notify(.lock(id, update))
         case .readyToExit: self.logger.notice("released this host's lease")
-        case .halt(let failure): self.onHalt?(failure)
+        case .halt(let failure): self.onHalt(failure)
         case .invariantViolated(let violation):
             self.logger.error("invariant violated", metadata: ["rule": "\(violation.rule)"])
         }

@@ -1,7 +1,7 @@
 package import HoldfastAddresses
-import HoldfastCore
+package import HoldfastCore
 import HoldfastNode
-import HoldfastTransport
+package import HoldfastTransport
 package import HoldfastTrust
 import Logging
 import NIOCore
@@ -24,18 +24,11 @@ package struct UnauthenticatedPeerRequest: Sendable {
 /// The delegate of the peer network.
 ///
 /// It forwards frames, logs connection events and tracks which peers reject this host.
-final class PeerEventHandler: PeerNetworkDelegate {
+package final class PeerEventHandler: PeerNetworkDelegate {
     private let logger: Logger
-    private let deliver: ([UInt8], HostName) -> Void
-    /// Called with a peer whose connection has closed.
-    var onDown: ((HostName) -> Void)?
-    /// The driver of the node, which judges the handshakes.
-    weak var driver: NodeDriver?
-    /// Called at the end of each handshake, possibly within a step of the node.
-    var onHandshake: ((HandshakeEvent) -> Void)?
-    /// Called with the request of an unauthenticated host and a callback that sends the response.
-    var onUnauthenticatedRequest:
-        ((UnauthenticatedPeerRequest, @escaping ([UInt8]) -> Void) -> Void)?
+    private let notifications: Mailbox<NodeNotification>
+    /// Returns the driver of the node, which is created after the network that it uses.
+    private let driver: () -> NodeDriver?
     /// The peers that expect a key that this host cannot prove (M17).
     private(set) var hostsRejectingKey: Set<HostName> = []
     /// The reason for which each peer rejects this host.
@@ -56,28 +49,38 @@ final class PeerEventHandler: PeerNetworkDelegate {
         self.lastRejections.filter { $1 + .seconds(3) > .now() }.keys.sorted()
     }
 
-    init(logger: Logger, deliver: @escaping ([UInt8], HostName) -> Void) {
-        self.logger = logger
-        self.deliver = deliver
+    init(
+        logger: Logger, notifications: Mailbox<NodeNotification>,
+        driver: @escaping () -> NodeDriver?
+    ) {
+        (self.logger, self.notifications, self.driver) = (logger, notifications, driver)
     }
 
-    func didReceive(_ frame: [UInt8], from host: HostName) { self.deliver(frame, host) }
+    /// Reports the end of a handshake in a later step, because it can occur within a step of the node.
+    private func report(_ event: HandshakeEvent) {
+        guard let driver = self.driver() else { return }
+        driver.loop.assumeIsolated().execute { driver.step(.handshake(event)) }
+    }
 
-    func peerUp(_ host: HostName) {
+    package func didReceive(_ frame: [UInt8], from host: HostName) {
+        self.driver()?.receive(frame, from: host)
+    }
+
+    package func peerUp(_ host: HostName) {
         self.rejectionReasons[host] = nil
         self.lastRejections[host] = nil
         self.hostsUnawareOfThisHost.remove(host)
         self.hostsRejectingKey.remove(host)
-        self.onHandshake?(.accepted(by: host))
+        self.report(.accepted(by: host))
         self.logger.info("connected", metadata: ["host": "\(host)"])
     }
 
-    func peerDown(_ host: HostName) {
-        self.onDown?(host)
+    package func peerDown(_ host: HostName) {
+        self.notifications.post(.disconnected(host, at: NodeDriver.now()))
         self.logger.info("disconnected", metadata: ["host": "\(host)"])
     }
 
-    func didRejectConnection(
+    package func didRejectConnection(
         _ reason: PeerConnectionCloseReason, from address: PeerAddress?, count: UInt64
     ) {
         // Log only the 1st, 2nd, 4th, 8th and so on, so that unauthenticated hosts cannot flood the
@@ -91,27 +94,29 @@ final class PeerEventHandler: PeerNetworkDelegate {
             ])
     }
 
-    func didReceiveRequest(
+    package func didReceiveRequest(
         _ request: [UInt8], from address: PeerAddress?, key: TLSPeerPublicKey,
         _ completion: @escaping ([UInt8]) -> Void
     ) {
-        self.onUnauthenticatedRequest?(
-            UnauthenticatedPeerRequest(bytes: request, address: address, key: key), completion)
+        self.driver()?.handle(
+            request: UnauthenticatedPeerRequest(bytes: request, address: address, key: key),
+            completion)
     }
 
-    func describeCluster() -> [UInt8]? { self.driver?.node.clusterSummary?.bytes }
+    package func describeCluster() -> [UInt8]? { self.driver()?.node.clusterSummary?.bytes }
 
-    func hasRetired(_ directory: Identifier128, of host: HostName) -> Bool {
-        self.driver?.node.hasRetired(directory, of: host) == true
+    package func hasRetired(_ directory: Identifier128, of host: HostName) -> Bool {
+        self.driver()?.node.hasRetired(directory, of: host) == true
     }
 
-    func didRejectHello(_ status: PeerHelloStatus, of host: HostName, cluster: [UInt8]) -> [UInt8]?
+    package func didRejectHello(_ status: PeerHelloStatus, of host: HostName, cluster: [UInt8])
+        -> [UInt8]?
     {
         guard let refusal = Self.refusal(status),
             case .present(let dialer) = Stored<ClusterSummary>(cluster),
-            let local = self.driver?.node.clusterSummary(for: dialer)
+            let local = self.driver()?.node.clusterSummary(for: dialer)
         else { return nil }
-        self.onHandshake?(.refusedDialer(refusal, host, dialer))
+        self.report(.refusedDialer(refusal, host, dialer))
         return local.bytes
     }
 
@@ -124,12 +129,12 @@ final class PeerEventHandler: PeerNetworkDelegate {
         }
     }
 
-    func helloWasRejected(_ status: PeerHelloStatus, by host: HostName, cluster: [UInt8]?) {
+    package func helloWasRejected(_ status: PeerHelloStatus, by host: HostName, cluster: [UInt8]?) {
         if let refusal = Self.refusal(status) {
             // A description that this release cannot read proves nothing.
             var remote: ClusterSummary?
             if case .present(let summary) = Stored<ClusterSummary>(cluster) { remote = summary }
-            self.onHandshake?(.refused(refusal, by: host, remote))
+            self.report(.refused(refusal, by: host, remote))
         }
         if ![.unexpectedKey, .wrongReceiver, .connectedToSelf].contains(status) {
             self.lastRejections[host] = .now()

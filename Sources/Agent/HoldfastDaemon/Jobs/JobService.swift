@@ -26,13 +26,11 @@ final class JobService {
     let context: APIServiceContext
     let waiters: KeyStateWaiters
     let locator: KeyLocator
-    private let relay: LogRelay
     var node: APILoopNodeClient { self.context.node }
 
-    init(_ context: APIServiceContext, _ waiters: KeyStateWaiters, _ relay: LogRelay) {
+    init(_ context: APIServiceContext, _ waiters: KeyStateWaiters) {
         self.context = context
         self.waiters = waiters
-        self.relay = relay
         self.locator = KeyLocator(context)
     }
 
@@ -647,7 +645,7 @@ final class JobService {
             // After a job is deleted, its last output still belongs to the job's user.
             var job = record.job
             let follower = LogFollower(
-                key, query.filter, loop: self.node.loop, relay: self.relay,
+                key, query.filter, loop: self.node.loop, relay: self.node.logRelay,
                 currentHost: { [node] in
                     query.host ?? node.cache.keys[$0]?.record.holder?.session.host
                 },
@@ -665,23 +663,8 @@ final class JobService {
             subscriber(.ended(nil))
             return {}
         }
-        var (isCancelled, stopStream) = (false, Cancellation?.none)
-        // Refresh the node's health to learn which hosts are unreachable.
-        self.node.refresh {
-            guard !isCancelled else { return }
-            let hosts = query.host.map { [$0] } ?? self.node.cache.hosts
-            let unreachable = hosts.filter {
-                $0 != self.node.host && self.node.cache.isUnreachable($0, at: NodeDriver.now())
-            }
-            stopStream = LogMerger(
-                hosts.filter { !unreachable.contains($0) }, unreachable: unreachable, query,
-                above: canReadAllRuns ? 0 : record.job?.visibleRunFloor ?? 0, subscriber
-            ).start(key, self.relay)
-        }
-        return {
-            isCancelled = true
-            stopStream?()
-        }
+        let floor = canReadAllRuns ? 0 : record.job?.visibleRunFloor ?? 0
+        return self.node.mergeLogs(of: key, query, above: floor, subscriber)
     }
 }
 

@@ -134,3 +134,29 @@ package final class LogMerger {
         }
     }
 }
+
+extension APILoopNodeClient {
+    /// Reads the stored output of the runs above a token from all hosts that `query` selects.
+    func mergeLogs(
+        of key: Key, _ query: LogQuery, above floor: Token,
+        _ subscriber: @escaping Subscriber<LogStreamEvent>
+    ) -> Cancellation {
+        var (isCancelled, stopStream) = (false, Cancellation?.none)
+        // Refresh the node's health to learn which hosts are unreachable.
+        self.refresh {
+            guard !isCancelled else { return }
+            let hosts = query.host.map { [$0] } ?? self.cache.hosts
+            let unreachable = hosts.filter {
+                $0 != self.host && self.cache.isUnreachable($0, at: NodeDriver.now())
+            }
+            stopStream = LogMerger(
+                hosts.filter { !unreachable.contains($0) }, unreachable: unreachable, query,
+                above: floor, subscriber
+            ).start(key, self.logRelay)
+        }
+        return {
+            isCancelled = true
+            stopStream?()
+        }
+    }
+}

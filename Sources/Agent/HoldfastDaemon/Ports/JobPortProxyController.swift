@@ -100,8 +100,7 @@ final class JobPortProxyController {
                     ProcessAncestry.isListener($0.processID, userID: $0.userID, inRun: processID)
                 }
                     ?? false
-            }
-            proxy.onMemoryFreed {
+            } onMemoryFreed: {
                 // Trimming the heap is slow, so it runs on the log loop, which has no urgent work.
                 logLoop.execute {
                     var memory = MallocTrimmer()

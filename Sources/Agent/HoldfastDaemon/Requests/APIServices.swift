@@ -9,7 +9,6 @@ package final class APIServices {
     let jobs: JobService
     let deployments: DeploymentService
     let control: RunControlService
-    let attach: AttachService
     let locks: LockService
     let schedules: ScheduleService
     let entries: EntryService
@@ -25,22 +24,20 @@ package final class APIServices {
     /// - Parameters:
     ///   - node: The client for this host's node.
     ///   - hostInfo: Static information about this host.
-    ///   - relay: The reader for the job logs of all hosts.
     ///   - sequences: The client for this host's sequence state machine.
     ///   - processes: The watcher for bound processes. If it is `nil`, entries cannot be bound to a
     ///     process.
     ///   - restart: The action that re-executes the agent.
     package init(
-        node: APILoopNodeClient, hostInfo: HostInfo, relay: LogRelay,
+        node: APILoopNodeClient, hostInfo: HostInfo,
         sequences: IDSequenceAllocatorClient,
         processes: BoundProcessWatcher? = nil, restart: AgentReexec = AgentReexec()
     ) {
         let context = APIServiceContext(node: node, hostInfo: hostInfo)
         let waiters = KeyStateWaiters(context)
-        self.jobs = JobService(context, waiters, relay)
+        self.jobs = JobService(context, waiters)
         self.deployments = DeploymentService(context)
         self.control = RunControlService(context)
-        self.attach = AttachService(context)
         self.locks = LockService(context, waiters)
         self.schedules = ScheduleService(context)
         self.entries = EntryService(context, processes)
@@ -55,12 +52,15 @@ package final class APIServices {
     /// Returns a router that has a handler for every endpoint of the API.
     ///
     /// `policy` decides which users and groups an operator may choose for a job.
-    func makeRouter(policy: HostJobLaunchPolicy, prerequisites: PrerequisiteService) -> Router {
+    func makeRouter(
+        policy: HostJobLaunchPolicy, prerequisites: PrerequisiteService,
+        ports: JobPortProxyController
+    ) -> Router {
         let router = Router(AnyEndpoint.all)
         self.jobs.register(with: router, self.admission, policy: policy)
         self.deployments.register(with: router, self.admission, policy: policy)
         self.control.register(with: router)
-        self.attach.register(with: router)
+        AttachService(self.cluster.context, ports).register(with: router)
         self.locks.register(with: router, self.admission)
         self.schedules.register(with: router)
         self.entries.register(with: router, self.admission)

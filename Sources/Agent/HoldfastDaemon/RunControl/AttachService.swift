@@ -18,10 +18,12 @@ final class AttachService {
     private typealias Request = APIRequest<Void, StreamedResponse<[UInt8]>>
 
     /// The controller of the proxy that carries the streams.
-    var ports: JobPortProxyController?
+    private let ports: JobPortProxyController
     private let context: APIServiceContext
 
-    init(_ context: APIServiceContext) { self.context = context }
+    init(_ context: APIServiceContext, _ ports: JobPortProxyController) {
+        (self.context, self.ports) = (context, ports)
+    }
 
     /// Registers the handler.
     func register(with router: Router) {
@@ -105,11 +107,11 @@ final class AttachService {
     ) {
         var ends: [CInt] = [-1, -1]
         let type = CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue)
-        guard let ports = self.ports, socketpair(AF_UNIX, type, 0, &ends) == 0 else {
+        guard socketpair(AF_UNIX, type, 0, &ends) == 0 else {
             return completion(nil)
         }
         let (local, loop) = (ends[0], self.context.node.loop)
-        ports.connect(ends[1], to: run) { isAccepted in
+        self.ports.connect(ends[1], to: run) { isAccepted in
             guard isAccepted else {
                 close(local)
                 return completion(nil)

@@ -17,15 +17,15 @@ package struct HostInfo: Sendable {
     /// The lease settings of the host configuration, which can differ from those in `NodeStatus`.
     package var lease: LeaseSettings
     /// The source of candidate peer addresses, if `discover` is configured.
-    var discovery: PeerDiscovery?
+    private(set) var discovery: PeerDiscovery?
     /// The absolute path of the host configuration file.
     var configurationFile: String?
     /// The driver of the external store, if the host configuration names one.
-    var store: StoreDriver?
+    private(set) var store: StoreDriver?
     var crashHistory: CrashHistory?
     /// The source of the hints for a data directory that is damaged or outdated.
     var advice: DataDirectoryAdvice?
-    var sequences: IDSequenceAllocatorClient?
+    private(set) var sequences: IDSequenceAllocatorClient?
     /// This host's key and its TLS settings for peer connections, or `nil` if they are not set up.
     package var security: PeerTLSContext?
 
@@ -46,8 +46,11 @@ package struct HostInfo: Sendable {
 
 extension HostInfo {
     init(
-        _ configuration: HostConfiguration, acceptor: AcceptorID, security: PeerTLSContext?
+        _ source: AgentConfiguration, acceptor: AcceptorID, security: PeerTLSContext,
+        crashHistory: CrashHistory?, advice: DataDirectoryAdvice,
+        sequences: IDSequenceAllocatorClient
     ) {
+        let configuration = source.settings
         self.init(
             host: configuration.name, acceptor: acceptor, version: Version.text,
             users: Self.text(configuration.users) + Self.text(configuration.allow)
@@ -55,6 +58,9 @@ extension HostInfo {
             warnings: Self.warnings(configuration),
             lease: configuration.lease,
             security: security)
+        (self.crashHistory, self.advice, self.sequences) = (crashHistory, advice, sequences)
+        self.configurationFile = ConfigurationFile.absolutePath(source.file)
+        self.store = StoreDriver(configuration)
         self.discovery = configuration.discover.map {
             PeerDiscovery(source: $0, defaultPort: configuration.listen?.port ?? 7411)
         }

@@ -121,22 +121,20 @@ package final class PortProxy {
     ///     refused a client.
     ///   - socketBelongsToRun: Returns whether the given process, or one of its descendants, is
     ///     listening at the other end of a Unix socket.
+    ///   - onMemoryFreed: Called a few seconds after the streams have freed a large amount of memory.
     package init(
         host: HostName, security: PeerTLSContext, loop: any EventLoop,
         onDemand: @escaping (Key) -> Void,
-        socketBelongsToRun: @escaping (_ socket: CInt, _ processID: Int32) -> Bool
+        socketBelongsToRun: @escaping (_ socket: CInt, _ processID: Int32) -> Bool,
+        onMemoryFreed: @escaping () -> Void
     ) {
         self.host = host
         self.security = security
         self.loop = loop
         self.onDemand = onDemand
         self.socketBelongsToRun = socketBelongsToRun
-        self.budget = ProxyStreamResourceLimits(loop: loop)
+        self.budget = ProxyStreamResourceLimits(loop: loop, onMemoryFreed: onMemoryFreed)
     }
-
-    /// Sets the callback that runs a few seconds after the streams have freed a large amount of
-    /// memory.
-    package func onMemoryFreed(_ body: @escaping () -> Void) { self.budget.onMemoryFreed = body }
 
     /// The result of a periodic check of all jobs.
     package struct Survey: Sendable {

@@ -29,7 +29,7 @@ final class ProxyStreamResourceLimits {
 
     /// Called a few seconds after the streams have freed enough memory to be worth returning to the
     /// kernel.
-    var onMemoryFreed: () -> Void = {}
+    private let onMemoryFreed: () -> Void
     private(set) var freeBytes = ProxyStreamResourceLimits.poolBytes
     /// The number of bytes that are waiting to be written to sockets.
     private(set) var bufferedBytes = 0
@@ -46,8 +46,8 @@ final class ProxyStreamResourceLimits {
     private var peakBytes = 0
     private var isReportDue = false
 
-    init(loop: any EventLoop) {
-        self.loop = loop
+    init(loop: any EventLoop, onMemoryFreed: @escaping () -> Void) {
+        (self.loop, self.onMemoryFreed) = (loop, onMemoryFreed)
     }
 
     /// Reserves a file descriptor.

@@ -35,11 +35,7 @@ struct EntryWatchTests {
             let service = host.services(of: client)
             let server = APIServer(
                 path: socket, access: APIAuthorizationPolicy(agentUserID: getuid()),
-                router: service.makeRouter(
-                    policy: SingleHostCluster.policy(),
-                    prerequisites: PrerequisiteService(
-                        service.cluster.context, policy: SingleHostCluster.policy())),
-                on: host.loop)
+                router: host.api.value?.server.router ?? Router([]), on: host.loop)
             holder.value.server = server
             let index = "\(SingleHostCluster.host):\(service.entries.log.lastNumber)"
             func putFrom(_ number: Int) {

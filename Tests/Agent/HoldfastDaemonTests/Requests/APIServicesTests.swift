@@ -213,12 +213,11 @@ struct APIServicesTests {
         "A user cannot read output from a job's previous user or from before its deletion",
         arguments: [false, true], [false, true])
     func previousOutputIsHidden(isDeleted: Bool, follow: Bool) throws {
-        let (host, logs, key) = (
-            try SingleHostCluster(fakeGuard: FakeGuard()), try LogFixture(), try Key("job")
-        )
+        let (logs, key) = (try LogFixture(), try Key("job"))
         for (token, text) in [(5, "hidden\n"), (9, "shown\n")] as [(UInt64, String)] {
             try logs.write(text, to: try logs.startRun(token))
         }
+        let host = try SingleHostCluster(directory: logs.path, fakeGuard: FakeGuard())
         var record: KeyRecord?
         func apply(_ change: KeyRecordChange, counter: UInt64 = 0) {
             let result = change.apply(to: record, counter: counter) { _ in false }
@@ -248,10 +247,7 @@ struct APIServicesTests {
             client.receive(.learned(.key(key, before: nil, now: chosen)))
             let service = APIServices(
                 node: client, hostInfo: SingleHostCluster.info,
-                relay: LogRelay(
-                    loop: client.loop, logs: logs.collector, host: SingleHostCluster.host
-                ) { _, _ in
-                }, sequences: IDSequenceAllocatorClient(commands: Mailbox(to: client.loop)))
+                sequences: IDSequenceAllocatorClient(commands: Mailbox(to: client.loop)))
             var text: [UInt8] = []
             _ = service.jobs.logs(
                 key, LogQuery(lines: 10, follow: follow),

@@ -135,7 +135,7 @@ struct PeerTestHost {
                 localHost: local, incarnation: incarnation, directoryID: Self.directory,
                 listenAddress: listen,
                 silenceTimeout: silence, security: security, loop: loop,
-                delegate: recorder)
+                delegate: recorder, onProxyConnection: nil, onRouteChange: { _, _ in })
             network.set(peers: others)
             return NIOLoopBound(network, eventLoop: loop)
         }.get()
