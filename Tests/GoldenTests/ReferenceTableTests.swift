@@ -51,7 +51,7 @@ struct ReferenceTableTests {
             "Waiters for a lock": Limits.lockWaiterCount,
             "Locks held or awaited on a host, per user": locks.perUser,
             "Locks held or awaited on a host, for all users": locks.allUsers,
-            "Sequences without `--agreed`": IDSequenceStateMachine.sequenceLimit,
+            "Free sequences": IDSequenceStateMachine.sequenceLimit,
             "Numbers in one `seq next`": Limits.numbersPerCall,
             "API connections to a host, per user": api.connections.perUser,
             "Waiting API requests on a host, per user": api.longRequests.perUser,

@@ -236,7 +236,7 @@ def entries():
 
 def sequences():
     sequence = "/v1/sequences/{sequence}"
-    call("POST", sequence + "/next", "free", count=2)
+    call("POST", sequence + "/next", "free", count=2, agreed=0)
     call("POST", sequence + "/next", "agreed", agreed=True)
     call("POST", sequence + "/mine", "free")
     call("GET", sequence + "/map", "free", number=1)

@@ -128,14 +128,19 @@ func withPrefix(prefix string) url.Values {
 	return url.Values{"prefix": {prefix}}
 }
 
-// NextNumber allocates the lowest unused number of a sequence. An agreed sequence needs a quorum. In
-// any other, both sides of a partition can allocate the same number. It fails with ErrConflict if
-// the sequence is of the other kind or exhausted.
-func (c *Client) NextNumber(ctx context.Context, sequence string, agreed bool) (uint64, error) {
-	query := url.Values{}
-	if agreed {
-		query.Set("agreed", "1")
-	}
+// NextNumber allocates the lowest unused number of a sequence. A new sequence is agreed, so it needs
+// a quorum and issues no number twice. It fails with ErrConflict if the sequence is exhausted.
+func (c *Client) NextNumber(ctx context.Context, sequence string) (uint64, error) {
+	return c.nextNumber(ctx, sequence, nil)
+}
+
+// NextFreeNumber is NextNumber for a free sequence, in which both sides of a partition can allocate
+// the same number. It fails with ErrConflict if the sequence is agreed.
+func (c *Client) NextFreeNumber(ctx context.Context, sequence string) (uint64, error) {
+	return c.nextNumber(ctx, sequence, url.Values{"agreed": {"0"}})
+}
+
+func (c *Client) nextNumber(ctx context.Context, sequence string, query url.Values) (uint64, error) {
 	var result struct{ Ranges [1]struct{ First uint64 } }
 	err := c.call(ctx, "POST", target(query, "sequences", sequence, "next"), nil, &result)
 	return result.Ranges[0].First, err

@@ -15,7 +15,7 @@ struct HostNumberTests {
     @Test("'number' names a sequence and an optional action on renumbering")
     func validValues() throws {
         let rows: [(String, HostSequenceNumberSetting)] = [
-            ("workers", try Self.workers()), ("{of: workers}", try Self.workers()),
+            ("{of: workers, agreed: false}", try Self.workers()),
             ("{of: workers, renumbered: restart}", try Self.workers()),
             ("{of: workers, agreed: true}", try Self.workers(isAgreed: true)),
             ("{of: workers, renumbered: SIGHUP}", try Self.workers(.signal(1))),
@@ -29,6 +29,18 @@ struct HostNumberTests {
         }
         let job = try parseJob("command: [a]\nnumber: {of: workers}")
         #expect(JobsFile.serialize([(try Key("k"), job)]).contains("\n    number: workers\n"))
+    }
+
+    @Test(
+        "Without a kind, 'number' is agreed, unless stored jobs use a free sequence",
+        arguments: ["workers", "{of: workers}"])
+    func defaultKind(text: String) throws {
+        for (free, isAgreed) in [("other", true), ("workers", false)] {
+            var job = try parseJob("command: [a]\nnumber: \(text)")
+            job.settleSequenceKind(free: [try IDSequenceName(free)])
+            #expect(try job.number == Self.workers(isAgreed: isAgreed))
+            #expect(JobsFile.serialize([(try Key("k"), job)]).contains("agreed: \(isAgreed)"))
+        }
     }
 
     @Test("Jobs that share a sequence get one note, even if they are in different files")

@@ -21,13 +21,13 @@ enum SequenceBenchmark {
     ) throws {
         let sockets = cluster.hosts.map(\.socket)
         let client = try BlockingHTTPConnection(unixSocket: sockets[0])
-        let one = try Self.latency { try client.request("POST", "/v1/sequences/one/next") }
+        let one = try Self.latency { try client.request("POST", "/v1/sequences/one/next?agreed=0") }
         report.add("next, one client", one, baseline: baselines.changeSeconds)
         report.add("numbers a second, one client", 1 / one.median, "/s")
         report.add(
             "next -n 1000, API",
             try Self.latency {
-                try client.request("POST", "/v1/sequences/thousand/next?count=1000")
+                try client.request("POST", "/v1/sequences/thousand/next?count=1000&agreed=0")
             },
             baseline: baselines.changeSeconds)
         var command = LatencySample()
@@ -45,7 +45,8 @@ enum SequenceBenchmark {
         report.add(
             "numbers a second, \(Self.clients) clients of three hosts",
             LatencySample(
-                try (0..<Self.throughputRounds).map { _ in try Self.throughput(sockets, "many/next")
+                try (0..<Self.throughputRounds).map { _ in
+                    try Self.throughput(sockets, "many/next?agreed=0")
                 }
             ).median,
             "/s")
@@ -96,10 +97,12 @@ enum SequenceBenchmark {
         let name = try IDSequenceName("alone")
         var sample = LatencySample()
         for _ in 0..<Self.isolationRounds {
-            try cluster.hosts[0].api.send(EndpointRequest(.nextNumbers, name.text))
+            try cluster.hosts[0].api.send(
+                EndpointRequest(.nextNumbers, name.text).with(.agreed, false))
             let start = BenchmarkClock.now()
             for host in cluster.hosts.dropFirst() { host.kill() }
-            try cluster.hosts[0].api.send(EndpointRequest(.nextNumbers, name.text))
+            try cluster.hosts[0].api.send(
+                EndpointRequest(.nextNumbers, name.text).with(.agreed, false))
             sample.add(BenchmarkClock.now() - start)
             for host in cluster.hosts.dropFirst() { try host.start() }
             for host in cluster.hosts { try cluster.waitUntilServing(host) }

@@ -18,14 +18,14 @@ struct ClientSequenceTests {
     @Test("Numbers are allocated singly or in batches, and the host's own number is stable")
     func allocatesNumbers() async throws {
         try await Self.withClient { server, holdfast async throws in
-            let orders = holdfast.sequence("orders")
+            let orders = holdfast.sequence("orders", agreed: false)
             #expect(try await orders.mine == 1)
             #expect(try await orders.next() == 2)
             #expect(try await orders.next(100) == Array(3...102))
             #expect(try await orders.mine == 1)
             #expect(try await orders.current(7) == 7)
             #expect(try await holdfast.sequences().sequences.map(\.last) == [102])
-            let agreed = holdfast.sequence("invoices", agreed: true)
+            let agreed = holdfast.sequence("invoices")
             #expect(try await agreed.next() == 1)
             #expect(try await agreed.resume(after: 50).number == 50)
             #expect(
@@ -43,7 +43,7 @@ struct ClientSequenceTests {
     @Test("A renumbering is redelivered until it is acknowledged, and later ones follow")
     func redeliversRenumberings() async throws {
         try await Self.withClient { server, holdfast in
-            let orders = holdfast.sequence("orders")
+            let orders = holdfast.sequence("orders", agreed: false)
             let stream = server.scriptRenumberings([TestServer.renumbering(1, 7, 12)])
             server.stub(
                 .mapNumber, SequenceNumberDocument(sequence: "orders", host: "h1", number: 12))

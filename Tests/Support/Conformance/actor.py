@@ -67,7 +67,7 @@ def basics() -> None:
     client.put("app", "b/1", "")
     client.put("app", "b/2", "", while_alive=True)
     say(*client.list("app", "b/"))
-    say(*(client.next_number("orders", agreed=True) for _ in range(2)))
+    say(*(client.next_number("orders") for _ in range(2)))
 
 
 def states() -> None:

@@ -11,8 +11,9 @@ extension DeploymentService {
     func register(with router: Router, _ admission: WriteAdmission, policy: HostJobLaunchPolicy) {
         router.handle(.applyJobs) { request in
             let (role, rights) = (request.role, PrivilegeEscalationCheck(for: request, policy))
+            let free = self.node.cache.freeSequencesOfJobs
             request.decode(inBackground: true) { body in
-                try Self.request(body, as: role, rights)
+                try Self.request(body, as: role, rights, free: free)
             } then: {
                 self.admit($0, for: request, admission)
             }
@@ -86,12 +87,16 @@ extension DeploymentService {
     }
 
     private static func request(
-        _ body: ApplyRequest, as role: JobRole, _ rights: PrivilegeEscalationCheck
+        _ body: ApplyRequest, as role: JobRole, _ rights: PrivilegeEscalationCheck,
+        free: Set<IDSequenceName>
     )
         throws(APIFailure) -> DeploymentRequest
     {
         var specs = try JobService.jobs(in: body)
-        for index in specs.indices { specs[index].1.role = role }
+        for index in specs.indices {
+            specs[index].1.role = role
+            specs[index].1.settleSequenceKind(free: free)
+        }
         try rights.check(specs)
         var jobs: [DeploymentRequest.Job] = []
         for (index, job) in body.jobs.enumerated() {

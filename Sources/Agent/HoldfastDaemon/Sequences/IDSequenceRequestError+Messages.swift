@@ -73,13 +73,13 @@ extension IDSequenceService {
 
 extension AgreedSequenceRecord.Conflict {
     private var why: String {
-        "the sequence uses --agreed, but a host without a quorum also issued numbers up "
-            + "to \(self.through) without --agreed. Those numbers are void and may duplicate "
+        "the sequence is agreed, but a host without a quorum also issued free numbers up "
+            + "to \(self.through). Those numbers are void and may duplicate "
             + "agreed numbers"
     }
 
     private func advice(_ name: IDSequenceName) -> String {
-        "replace each void number using 'holdfast seq next \(shell: name) --agreed'"
+        "replace each void number using 'holdfast seq next \(shell: name)'"
     }
 
     /// Returns the conflict warning for `holdfast status`, `events` and `seq list`.

@@ -21,17 +21,17 @@ extension IDSequenceService {
         }
         router.handle(.nextNumbers) { request in
             let name = request[.sequence]
-            self.admit(request, by: admission) {
+            self.admit(request, by: admission) { isAgreed in
                 self.next(
-                    name, count: request[.numberCount] ?? 1, isAgreed: request[.agreed],
+                    name, count: request[.numberCount] ?? 1, isAgreed: isAgreed,
                     request.audited("seq next \(name)", category: .value))
             }
         }
         router.handle(.hostNumber) { request in
             let name = request[.sequence]
-            self.admit(request, by: admission) {
+            self.admit(request, by: admission) { isAgreed in
                 self.mine(
-                    name, isAgreed: request[.agreed],
+                    name, isAgreed: isAgreed,
                     request.audited("seq mine \(name)", category: .value))
             }
         }
@@ -53,15 +53,27 @@ extension IDSequenceService {
         }
     }
 
+    /// Admits a request for numbers, and passes on whether they are to be agreed.
     private func admit<Response>(
         _ request: APIRequest<Void, Response>, by admission: WriteAdmission,
+        _ body: @escaping (_ isAgreed: Bool) -> Void
+    ) {
+        func admit(isAgreed: Bool) {
+            self.admit(request, isAgreed: isAgreed, by: admission) { body(isAgreed) }
+        }
+        if let isAgreed = request[.agreed] { return admit(isAgreed: isAgreed) }
+        self.isFree(request[.sequence]) { admit(isAgreed: !$0) }
+    }
+
+    private func admit<Response>(
+        _ request: APIRequest<Void, Response>, isAgreed: Bool, by admission: WriteAdmission,
         _ body: @escaping () -> Void
     ) {
         let name = request[.sequence]
         let (summary, isNew) = (
             "cannot get a number from sequence '\(name)'", self.kinds.kind(of: name) == nil
         )
-        guard !request[.agreed] else {
+        guard !isAgreed else {
             return admission.admit(.numbers(isNew: isNew), for: request, else: summary, body)
         }
         guard isNew else { return body() }
@@ -88,7 +100,7 @@ extension IDSequenceService {
                             status: 409, summary: summary,
                             why:
                                 "the grants of \(peer.displayName) already cover \(Self.freeSequenceQuota) free sequences",
-                            next: "use an existing sequence, or pass --agreed", exit: .badData))
+                            next: "use an existing sequence, or omit --free", exit: .badData))
                 }
                 admission.admit(.freeSequence, for: request, else: summary, body)
             }

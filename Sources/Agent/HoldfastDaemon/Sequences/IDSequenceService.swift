@@ -140,6 +140,16 @@ final class IDSequenceService {
         }
     }
 
+    /// Determines whether a sequence exists and is free.
+    func isFree(_ name: IDSequenceName, _ completion: @escaping (Bool) -> Void) {
+        if let kind = self.kinds.kind(of: name) { return completion(kind == .free) }
+        // A sequence that began without a quorum is not recorded yet.
+        self.request(.info(name)) { result in
+            if case .success = result { return completion(true) }
+            self.agreed.refresh(name) { completion(self.kinds.kind(of: name) == .free) }
+        }
+    }
+
     /// Checks that a sequence has the requested kind, and registers it on its first free use.
     ///
     /// `completion` receives the error, if any.
@@ -176,11 +186,11 @@ final class IDSequenceService {
         APIFailure(
             status: 409, summary: "cannot get a number from sequence '\(name)'",
             why: isAgreed
-                ? "the sequence was created without --agreed, so its numbers may be reassigned"
+                ? "the sequence is free, so its numbers may be reassigned"
                 : "the sequence is an agreed sequence",
             next: isAgreed
                 ? "omit --agreed, or choose another name"
-                : "use --agreed, or choose another name",
+                : "omit --free, or choose another name",
             exit: .badData)
     }
 

@@ -150,7 +150,7 @@ struct DataDirectoryAdvice: Sendable {
             return hasOtherHosts
                 ? "while all other hosts are up, \(move). It copies the sequences from them. Numbers "
                     + "that this host issued while it was isolated can be issued again."
-                : "switch your applications to new sequences, because those without --agreed will "
+                : "switch your applications to new sequences, because free ones will "
                     + "start at 1 again. Then \(move)."
         default: return "check the disk, its free space and the kernel log, then \(restart)."
         }

@@ -11,7 +11,7 @@ extension JobFieldCodec {
             read: { node, job, diagnostics in
                 if case .scalar = node.content {
                     job.spec.number = diagnostics.parseSequenceName(node, of: "number")
-                        .map { HostSequenceNumberSetting(of: $0) }
+                        .map(Self.withDefaultKind)
                     return
                 }
                 let number = YAMLFieldTable(
@@ -22,9 +22,12 @@ extension JobFieldCodec {
                     return
                 }
                 guard let sequence = diagnostics.parseSequenceName(of, of: "of") else { return }
+                // Only a free number can be renumbered, so either field chooses the kind.
+                guard number["agreed"] != nil || number["renumbered"] != nil else {
+                    return job.spec.number = Self.withDefaultKind(sequence)
+                }
                 let isAgreed =
-                    number["agreed"]
-                    .flatMap { diagnostics.parseBool($0, of: "agreed") } ?? false
+                    number["agreed"].flatMap { diagnostics.parseBool($0, of: "agreed") } ?? false
                 if isAgreed, let response = number["renumbered"] {
                     diagnostics.report(
                         response.position, "an agreed number never changes; remove 'renumbered'")
@@ -37,6 +40,12 @@ extension JobFieldCodec {
                         ?? .restart)
             },
             write: { spec, _ in spec.number?.yaml }, expandsInstance: true, shorthandKey: "of")
+    }
+
+    private static func withDefaultKind(_ sequence: IDSequenceName) -> HostSequenceNumberSetting {
+        var number = HostSequenceNumberSetting(of: sequence, isAgreed: true)
+        number.hasDefaultKind = true
+        return number
     }
 
     private static func parseRenumberAction(
@@ -60,9 +69,8 @@ extension HostSequenceNumberSetting {
         let name = YAMLNode.string(self.sequence.text)
         let response: YAMLNode
         switch self.onRenumber {
-        case .restart where self.isAgreed:
-            return .mapping([("of", name), ("agreed", .plain("true"))])
-        case .restart: return name
+        case .restart where self.hasDefaultKind: return name
+        case .restart: return .mapping([("of", name), ("agreed", .plain("\(self.isAgreed)"))])
         case .signal(let signal): response = .plain(SignalName.text(signal))
         case .run(let command): response = .list(command.map { .string($0.text) })
         }

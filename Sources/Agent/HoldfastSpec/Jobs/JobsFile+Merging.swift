@@ -54,7 +54,7 @@ extension JobsFile {
                     "\(name) is already used by the job \(quoted(other.key.text)) at "
                         + other.location)
             }
-            guard let number = job.spec.number else { continue }
+            guard let number = job.spec.number, !number.hasDefaultKind else { continue }
             let first = sequences[number.sequence] ?? job
             sequences[number.sequence] = first
             guard first.spec.number?.isAgreed != number.isAgreed else { continue }

@@ -319,7 +319,9 @@ extension JobsFileParser {
     private mutating func checkSequence(
         of key: Key, _ job: JobParser, _ diagnostics: inout DiagnosticCollector
     ) {
-        guard let number = job.spec.number, let position = job.fieldPositions[.number] else {
+        guard let number = job.spec.number, !number.hasDefaultKind,
+            let position = job.fieldPositions[.number]
+        else {
             return
         }
         let first = self.sequences[number.sequence] ?? (key, number.isAgreed)

@@ -6,15 +6,14 @@ internal import HoldfastJSON
 ///     let workers = holdfast.sequence("workers")
 ///     let worker = try await workers.mine
 ///
-/// Allocation stays available during a network partition, even on an isolated host, and numbers are
-/// unique within each partition. If two partitions allocate the same number, one owner is assigned
-/// a new number when the partition heals, and ``changes`` reports it. If numbers must never change,
-/// use an agreed sequence, which requires a quorum.
+/// A new sequence is agreed: each number needs a quorum, and never changes. A free sequence, which
+/// `agreed: false` creates, stays available even on an isolated host. If two partitions allocate the
+/// same number, one owner is assigned a new number when the partition heals, and ``changes`` reports it.
 public struct NumberSequence: Sendable {
     /// The name of the sequence: 1 to 63 bytes of letters, digits, `-`, `_`, `.` and `/`.
     public let name: String
-    /// Whether numbers are allocated through a quorum and are therefore never renumbered.
-    public let isAgreed: Bool
+    /// The kind that the sequence must have, or `nil` to accept either.
+    public let isAgreed: Bool?
     let client: HoldfastClient
 
     /// Allocates the next number.
@@ -152,10 +151,10 @@ extension HoldfastClient {
     ///
     /// - Parameters:
     ///   - name: The name of the sequence: 1 to 63 bytes of letters, digits, `-`, `_`, `.` and `/`.
-    ///   - agreed: Whether numbers are allocated through a quorum and are therefore never
-    ///     renumbered.
+    ///   - agreed: The kind that the sequence must have. With `nil`, an existing sequence keeps its
+    ///     kind, and a new one is agreed.
     /// - Returns: The handle. Creating it does not contact the agent.
-    public func sequence(_ name: String, agreed: Bool = false) -> NumberSequence {
+    public func sequence(_ name: String, agreed: Bool? = nil) -> NumberSequence {
         NumberSequence(name: name, isAgreed: agreed, client: self)
     }
 

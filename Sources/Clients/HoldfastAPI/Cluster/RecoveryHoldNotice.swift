@@ -7,8 +7,8 @@ package enum RecoveryHoldNotice {
             + "repeating it:"
         let dataLossWarning =
             "Changes missing from this data are lost. Stopped jobs may run again, and "
-            + "missing agreed sequences start at 1. After a restore from a backup, sequences "
-            + "without --agreed also start at 1."
+            + "missing agreed sequences start at 1. After a restore from a backup, free "
+            + "sequences also start at 1."
         return (holds.isEmpty ? [] : [heading] + holds.flatMap(Self.lines)) + [dataLossWarning]
     }
 

@@ -71,8 +71,10 @@ extension AnyParameter {
         "sequence", "The name of the sequence.", noun: "sequence name", IDSequenceName.init(_:))
     package static let numberCount = number(
         "count", in: 1...Limits.numbersPerCall, "How many numbers to allocate. Default: 1.")
-    package static let agreed = flag(
-        "agreed", "Allocate through a quorum, so that numbers never change.")
+    package static let agreed = optionalFlag(
+        "agreed",
+        "Require an agreed sequence with 1, or a free one with 0. By default, a sequence keeps its kind, and a new one is agreed."
+    )
     /// The number after which a sequence is resumed.
     ///
     /// The upper bound keeps later numbers exactly representable in JavaScript.

@@ -230,13 +230,14 @@ class Client:
         stream = Stream(self.socket, self.timeout, bucket, key)
         return Watch(stream, leaders(stream, key))
 
-    def next_number(self, sequence: str, *, agreed: bool = False) -> int:
+    def next_number(self, sequence: str, *, agreed: bool | None = None) -> int:
         """Allocates the lowest unused number of a sequence.
 
-        An `agreed` sequence needs a quorum. In any other, both sides of a partition can allocate
-        the same number. Raises `Conflict` if the sequence is of the other kind or exhausted.
+        A new sequence is agreed, so it needs a quorum and issues no number twice. With `agreed=False`,
+        it is free, and both sides of a partition can allocate the same number. Raises `Conflict` if
+        the sequence is exhausted, or is not of the kind that `agreed` names.
         """
-        request = target("sequences", sequence, "next", agreed=1 if agreed else None)
+        request = target("sequences", sequence, "next", agreed=None if agreed is None else int(agreed))
         return int(self._call("POST", request)["ranges"][0]["first"])
 
     def enqueue(

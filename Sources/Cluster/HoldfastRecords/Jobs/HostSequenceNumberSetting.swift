@@ -16,6 +16,10 @@ package struct HostSequenceNumberSetting: Hashable, Sendable {
     /// Whether the number is allocated by consensus, so that it never changes.
     package var isAgreed: Bool
     package var onRenumber: RenumberAction
+    /// Whether the definition names no kind.
+    ///
+    /// It is not stored, and `settleSequenceKind` clears it.
+    package var hasDefaultKind = false
 
     package init(
         of sequence: IDSequenceName, isAgreed: Bool = false, onRenumber: RenumberAction = .restart
@@ -23,6 +27,18 @@ package struct HostSequenceNumberSetting: Hashable, Sendable {
         self.sequence = sequence
         self.isAgreed = isAgreed
         self.onRenumber = onRenumber
+    }
+}
+
+extension JobSpec {
+    /// Makes a `number` without a kind agreed, unless stored jobs use its sequence as a free one.
+    package mutating func settleSequenceKind(free: Set<IDSequenceName>) {
+        guard let number = self.number, number.hasDefaultKind else { return }
+        self.number = .init(of: number.sequence, isAgreed: !free.contains(number.sequence))
+    }
+
+    package var freeSequence: IDSequenceName? {
+        self.number.flatMap { $0.isAgreed ? nil : $0.sequence }
     }
 }
 

@@ -16,7 +16,7 @@ struct BackupCommand: ParsableCommand {
 
             The file contains the secrets of all jobs, and is readable only by its owner. It does \
             not contain cluster membership, invitations, job logs, or sequence numbers that were \
-            issued without --agreed.
+            issued with --free.
 
             EXIT STATUS:
               0   The backup is complete.

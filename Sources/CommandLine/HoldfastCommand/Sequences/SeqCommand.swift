@@ -5,19 +5,15 @@ internal import HoldfastCore
 struct SeqCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "seq",
-        abstract: "Allocate short sequential numbers, even without a quorum.",
+        abstract: "Allocate short sequential numbers.",
         discussion: """
-            Connected hosts never issue the same number twice. Hosts that are partitioned, or of \
-            which one is down, can issue duplicates. When they reconnect, one host keeps the \
-            number and the other is renumbered. 'holdfast seq watch' reports each renumbering.
-
-            \(AgreedSequenceOption.helpText)
+            \(SequenceKindOption.helpText)
 
             Exit status: see the help of each subcommand.
 
             EXAMPLES:
               # Allocate an invoice number that never changes.
-              holdfast seq next invoices --agreed
+              holdfast seq next invoices
 
               # Print this host's worker number.
               holdfast seq mine workers
@@ -29,16 +25,27 @@ struct SeqCommand: ParsableCommand {
         ])
 }
 
-/// The `--agreed` flag, which requires a quorum to confirm each sequence number.
-struct AgreedSequenceOption: ParsableArguments {
+/// The flags that require one kind of sequence.
+struct SequenceKindOption: ParsableArguments {
+    enum Kind: EnumerableFlag {
+        case agreed, free
+
+        static func help(for value: Self) -> ArgumentHelp? {
+            value == .agreed
+                ? "Refuse a free sequence." : "Work without a quorum, at the risk of duplicates."
+        }
+    }
+
     static let helpText = """
-        Use --agreed for numbers that must never change, such as numbers that are printed or sent \
-        to customers. It requires a quorum. Omit it if a host must work while isolated and your \
-        programs can handle renumbering. The first use of a sequence fixes this choice.
+        The first use of a sequence fixes its kind. By default, it is agreed: each number needs a \
+        quorum, is issued once, and never changes. A sequence that begins with --free also works \
+        on an isolated host, but can issue a number twice. One of the hosts is then renumbered, \
+        which 'holdfast seq watch' reports.
         """
 
-    @Flag(help: "Require a quorum, so that numbers are never renumbered.")
-    var agreed = false
+    @Flag var kind: Kind?
+
+    var isAgreed: Bool? { self.kind.map { $0 == .agreed } }
 }
 
 extension IDSequenceName {

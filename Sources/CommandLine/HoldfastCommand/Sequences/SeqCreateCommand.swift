@@ -9,7 +9,7 @@ struct SeqCreateCommand: ParsableCommand {
         commandName: "create",
         abstract: "Create an agreed sequence with a first and a highest number.",
         discussion: """
-            Allocate its numbers with --agreed. A request that would exceed --max fails and issues \
+            A request that would exceed --max fails and issues \
             no number. Repeating the command with the same options changes nothing.
 
             Exit status: 0 success; 1 the sequence exists with other settings; 65 --max is below \

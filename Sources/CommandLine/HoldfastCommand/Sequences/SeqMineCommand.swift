@@ -12,10 +12,10 @@ struct SeqMineCommand: ParsableCommand {
             restart. If another host took the same number during a partition, this host may be \
             renumbered. 'holdfast seq watch' reports that change.
 
-            \(AgreedSequenceOption.helpText)
+            \(SequenceKindOption.helpText)
 
-            Exit status: 0 success; 65 --agreed does not match the sequence; 69 no agent, disk \
-            full, or no quorum with --agreed; 75 outcome unknown; 77 permission denied (requires \
+            Exit status: 0 success; 65 the sequence is of the other kind; 69 no agent, disk \
+            full, or no quorum; 75 outcome unknown; 77 permission denied (requires \
             permission to change jobs).
 
             EXAMPLES:
@@ -29,12 +29,12 @@ struct SeqMineCommand: ParsableCommand {
     @Flag(help: "Print the number and its host as JSON.")
     var json = false
 
-    @OptionGroup var agreed: AgreedSequenceOption
+    @OptionGroup var kind: SequenceKindOption
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
         let number = try self.connection.client().send(
-            EndpointRequest(.hostNumber, self.name.text).with(.agreed, self.agreed.agreed))
+            EndpointRequest(.hostNumber, self.name.text).with(.agreed, self.kind.isAgreed))
         self.json ? try Output.json(number) : Output.line("\(number.number)")
     }
 }

@@ -11,18 +11,18 @@ struct SeqNextCommand: ParsableCommand {
             The command allocates the lowest unused numbers, starting at 1. The first call \
             creates the sequence.
 
-            \(AgreedSequenceOption.helpText)
+            \(SequenceKindOption.helpText)
 
-            Exit status: 0 success; 65 --agreed does not match the sequence, or its maximum is \
-            reached; 69 no agent, disk full, or no quorum with --agreed; 75 outcome unknown; 77 \
+            Exit status: 0 success; 65 the sequence is of the other kind, or its maximum is \
+            reached; 69 no agent, disk full, or no quorum; 75 outcome unknown; 77 \
             permission denied (requires permission to change jobs).
 
             EXAMPLES:
               # Allocate 100 numbers.
               holdfast seq next orders -n 100
 
-              # Allocate a number that never changes.
-              holdfast seq next invoices --agreed
+              # Allocate a number even on an isolated host.
+              holdfast seq next objects --free
             """)
 
     @Argument(help: "The name of the sequence.", transform: IDSequenceName.argument)
@@ -36,7 +36,7 @@ struct SeqNextCommand: ParsableCommand {
     @Flag(help: "Print the numbers as JSON ranges.")
     var json = false
 
-    @OptionGroup var agreed: AgreedSequenceOption
+    @OptionGroup var kind: SequenceKindOption
     @OptionGroup var connection: ConnectionOptions
 
     func validate() throws {
@@ -48,7 +48,7 @@ struct SeqNextCommand: ParsableCommand {
     func run() throws {
         let numbers = try self.connection.client().send(
             EndpointRequest(.nextNumbers, self.name.text).with(.numberCount, self.count).with(
-                .agreed, self.agreed.agreed))
+                .agreed, self.kind.isAgreed))
         guard !self.json else { return try Output.json(numbers) }
         var lines: [UInt8] = []
         for range in numbers.ranges where range.first <= range.last {

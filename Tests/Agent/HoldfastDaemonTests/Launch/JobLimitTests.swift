@@ -44,7 +44,7 @@ struct JobLimitTests {
     }
 
     /// The fields that make Holdfast add the most environment variables to a launch.
-    private static let extras = "number: n, port: 8080"
+    private static let extras = "number: {of: n, agreed: false}, port: 8080"
 
     // "/bin/true" counts as 10 bytes, and the variable "V" as 3 plus its value.
     static let bounds = [
@@ -159,7 +159,7 @@ struct JobLimitTests {
             (jobs: "a/b: {queue: {}}", error: "a queue name must be"),
             (
                 jobs:
-                    "a: {command: [x], number: n}, b: {command: [x], number: {of: n, agreed: true}}",
+                    "a: {command: [x], number: {of: n, agreed: false}}, b: {command: [x], number: {of: n, agreed: true}}",
                 error: "the same 'agreed' setting"
             ),
         ])

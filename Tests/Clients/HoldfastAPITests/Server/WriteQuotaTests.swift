@@ -104,7 +104,7 @@ final class WriteQuotaTests {
     func freeSequences() throws {
         let (server, user) = try self.start()
         func next(_ name: String, on path: String?) throws -> Int {
-            try server.send("POST /v1/sequences/\(name)/next", on: path).status
+            try server.send("POST /v1/sequences/\(name)/next?agreed=0", on: path).status
         }
         #expect(try (0..<256).allSatisfy { try next("s\($0)", on: user) == 200 })
         #expect(try next("sx", on: user) == 409)

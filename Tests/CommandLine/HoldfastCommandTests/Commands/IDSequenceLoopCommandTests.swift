@@ -24,7 +24,7 @@ struct IDSequenceLoopCommandTests {
             #expect(agreed.status == 69 && agreed.errorOutput.contains("no quorum"))
             #expect(
                 server.requests(to: .nextNumbers).map { $0[.agreed] } == [
-                    false, false, false, true,
+                    nil, nil, nil, true,
                 ])
         }
     }

@@ -107,7 +107,7 @@ struct QueueCommandTests {
                 ("seq create s --start 9 --max 8", Int32(65), "below the first"),
                 ("seq create s --start 0", 64, "--start and --max must be from 1"),
                 ("seq create s --start 10 --max 12", 0, "starts at 10 and ends at 12"),
-                ("seq next s", 65, "--agreed"), ("seq next s --agreed -n 2", 0, "10 11"),
+                ("seq next s --free", 65, "omit --free"), ("seq next s -n 2", 0, "10 11"),
                 ("seq create s --start 10 --max 12", 0, ""), ("seq create s", 1, "other settings"),
                 ("seq next s --agreed -n 2", 65, "1 left"), ("seq mine s --agreed", 0, "12"),
                 ("seq next s --agreed", 65, "0 left"), ("seq mine s --agreed", 0, "12"),
@@ -115,7 +115,8 @@ struct QueueCommandTests {
                 ("seq resume s --above 13", 65, "ends at 12"),
                 ("seq resume s --above 12", 0, "no numbers left"),
                 ("seq delete s", 64, "--yes"), ("seq delete s --yes", 0, "3 numbers"),
-                ("seq delete s --yes", 4, "no sequence"), ("seq next s", 0, "1"),
+                ("seq delete s --yes", 4, "no sequence"), ("seq next s --free", 0, "1"),
+                ("seq next s", 0, "2"),
                 ("seq delete s --yes", 65, "only agreed"), ("seq create s", 1, "other settings"),
                 ("seq create used", 0, ""),
             ] {
@@ -124,6 +125,13 @@ struct QueueCommandTests {
             try server.apply(
                 ["job"], #"{"command":["/bin/true"],"number":{"of":"used","agreed":true}}"#)
             try Self.expect("seq delete used --yes", 1, "the job 'job'", on: server)
+            // The file of a job with a free number can be applied again.
+            for number in [#"{"of":"s","agreed":false}"#, #""s""#] {
+                try server.apply(["old"], #"{"command":["/bin/true"],"number":\#(number)}"#)
+                try Self.expect("get old", 0, "agreed: false", on: server)
+            }
+            try server.apply(["new"], #"{"command":["/bin/true"],"number":"fresh"}"#)
+            try Self.expect("get new", 0, "agreed: true", on: server)
         }
     }
 }

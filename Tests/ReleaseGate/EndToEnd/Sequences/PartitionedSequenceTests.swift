@@ -26,7 +26,7 @@ extension EndToEndTests.NetworkTests {
             var numbers: [UInt64] = []
             while numbers.count < count {
                 numbers += try host.api.send(
-                    EndpointRequest(.nextNumbers, name.text).with(
+                    EndpointRequest(.nextNumbers, name.text).with(.agreed, false).with(
                         .numberCount, min(25, count - numbers.count))
                 )
                 .numbers
@@ -153,11 +153,11 @@ extension EndToEndTests.NetworkTests {
                 defer { watch.stop() }
 
                 try cluster.network.heal()
-                let advice = "holdfast seq next both --agreed"
+                let advice = "holdfast seq next both"
                 for host in cluster.hosts {
                     try cluster.retryUntilSuccess(
                         "holdfast status 2>&1 | grep 'numbers up to 5'", at: host)
-                    try cluster.expectCommand("holdfast seq next both", at: host, status: 65)
+                    try cluster.expectCommand("holdfast seq next both --free", at: host, status: 65)
                     try cluster.expectCommand(
                         "holdfast seq next alone --agreed", at: host, status: 65)
                     #expect(
@@ -173,7 +173,9 @@ extension EndToEndTests.NetworkTests {
                     "holdfast seq list both", prints: "2 numbers issued", advice)
                 #expect(try cluster.expectCommand(advice, at: minority).hasPrefix("6"))
                 #expect(
-                    try majority.api.send(EndpointRequest(.nextNumbers, alone.text)).numbers == [2])
+                    try majority.api.send(
+                        EndpointRequest(.nextNumbers, alone.text).with(.agreed, false)
+                    ).numbers == [2])
             }
         }
 

@@ -25,7 +25,8 @@ extension EndToEndTests {
             while numbers.count < count {
                 let batchSize = min(portions[batchIndex % portions.count], count - numbers.count)
                 numbers += try host.api.send(
-                    EndpointRequest(.nextNumbers, Self.name.text).with(.numberCount, batchSize)
+                    EndpointRequest(.nextNumbers, Self.name.text).with(.agreed, false).with(
+                        .numberCount, batchSize)
                 ).numbers
                 batchIndex += 1
             }
@@ -48,7 +49,7 @@ extension EndToEndTests {
                         let batchSize = [1, 7, 50][numbers.count % 3]
                         let remaining = count / clients - numbers.count
                         numbers += try api.send(
-                            EndpointRequest(.nextNumbers, Self.name.text).with(
+                            EndpointRequest(.nextNumbers, Self.name.text).with(.agreed, false).with(
                                 .numberCount, min(batchSize, remaining))
                         ).numbers
                     }
@@ -85,7 +86,9 @@ extension EndToEndTests {
         func numbersSurviveCrashes() throws {
             try Cluster.runFormed { cluster in
                 let hostNumbers = try cluster.hosts.map {
-                    try $0.api.send(EndpointRequest(.hostNumber, Self.name.text)).number
+                    try $0.api.send(
+                        EndpointRequest(.hostNumber, Self.name.text).with(.agreed, false)
+                    ).number
                 }
                 #expect(Set(hostNumbers).count == 3)
                 var numbers = hostNumbers
@@ -101,7 +104,9 @@ extension EndToEndTests {
                 #expect(Set(numbers).count == numbers.count)
                 #expect(
                     try cluster.hosts.map {
-                        try $0.api.send(EndpointRequest(.hostNumber, Self.name.text)).number
+                        try $0.api.send(
+                            EndpointRequest(.hostNumber, Self.name.text).with(.agreed, false)
+                        ).number
                     } == hostNumbers
                 )
             }
@@ -140,9 +145,10 @@ extension EndToEndTests {
                         EndpointRequest(.hostNumber, Self.name.text).with(.agreed, true)
                     ).number == hostNumbers[0])
                 let other = #expect(throws: APIFailure.self) {
-                    try apis[0].send(EndpointRequest(.nextNumbers, Self.name.text))
+                    try apis[0].send(
+                        EndpointRequest(.nextNumbers, Self.name.text).with(.agreed, false))
                 }
-                #expect(other?.next.contains("--agreed") == true)
+                #expect(other?.next.contains("--free") == true)
             }
         }
 
@@ -200,13 +206,15 @@ extension EndToEndTests {
                         prints: "sequence database")
                 }
                 #expect(
-                    try cluster.hosts[0].api.send(EndpointRequest(.nextNumbers, Self.name.text))
-                        .numbers == [11])
+                    try cluster.hosts[0].api.send(
+                        EndpointRequest(.nextNumbers, Self.name.text).with(.agreed, false)
+                    )
+                    .numbers == [11])
                 try cluster.apply(
                     """
                       numbered:
                         command: [sleep, '1000']
-                        number: workers
+                        number: {of: workers, agreed: false}
                         hosts: {require: {host: h3}}
                       plain: {command: [sleep, '1000'], hosts: {require: {host: h3}}}
                     """)
@@ -233,7 +241,8 @@ extension EndToEndTests {
                     () -> APIFailure? in
                     do throws(APIFailure) {
                         numbers += try host.api.send(
-                            EndpointRequest(.nextNumbers, Self.name.text).with(.numberCount, 50)
+                            EndpointRequest(.nextNumbers, Self.name.text).with(.agreed, false).with(
+                                .numberCount, 50)
                         ).numbers
                         return nil
                     } catch {
@@ -244,7 +253,8 @@ extension EndToEndTests {
                 unlink(host.dataPath + "/rest")
                 try MonotonicClock.wait(30, until: "allocation to succeed again") {
                     guard
-                        let more = try? host.api.send(EndpointRequest(.nextNumbers, Self.name.text))
+                        let more = try? host.api.send(
+                            EndpointRequest(.nextNumbers, Self.name.text).with(.agreed, false))
                     else { return false }
                     numbers += more.numbers
                     return true
@@ -290,7 +300,8 @@ extension EndToEndTests {
                     }
                 }
                 let workers = try IDSequenceName("workers")
-                let old = "\(try host.api.send(EndpointRequest(.hostNumber, workers.text)).number)"
+                let old =
+                    "\(try host.api.send(EndpointRequest(.hostNumber, workers.text).with(.agreed, false)).number)"
                 try MonotonicClock.wait(10, until: "all to have written it") {
                     texts() == [[old], [old], [old]]
                 }
@@ -300,7 +311,8 @@ extension EndToEndTests {
                 }
                 try host.startAgent()
                 try cluster.waitUntilServing()
-                let new = "\(try host.api.send(EndpointRequest(.hostNumber, workers.text)).number)"
+                let new =
+                    "\(try host.api.send(EndpointRequest(.hostNumber, workers.text).with(.agreed, false)).number)"
                 #expect(new != old)
                 try MonotonicClock.wait(20, until: "all jobs to know the new number") {
                     texts() == [[old, new], [old, "signal"], [old, "\(old) \(old) \(new)"]]

@@ -246,7 +246,7 @@ func main() {
 		must(client.Put(ctx, "app", "b/1", nil))
 		must(client.Put(ctx, "app", "b/2", nil, holdfast.WhileAlive()))
 		fmt.Println(strings.Join(must(client.List(ctx, "app", "b/")), " "))
-		fmt.Println(must(client.NextNumber(ctx, "orders", true)), must(client.NextNumber(ctx, "orders", true)))
+		fmt.Println(must(client.NextNumber(ctx, "orders")), must(client.NextNumber(ctx, "orders")))
 	case "states":
 		check(client.Watch(ctx, "app", "s/", show, holdfast.OnState(func(isCurrent bool) {
 			fmt.Println(map[bool]string{true: "current", false: "stale"}[isCurrent])

@@ -52,6 +52,15 @@ extension AnyParameter {
             }, format: { $0 ? "1" : nil })
     }
 
+    /// A flag whose absence differs from `0`.
+    static func optionalFlag(_ name: String, _ summary: String) -> Parameter<Bool?> {
+        let flag = Self.flag(name, summary)
+        return Parameter(
+            name, .flag, summary,
+            parse: { text throws(APIFailure) in text == nil ? nil : try flag.parse(text) },
+            format: { $0.map { $0 ? "1" : "0" } })
+    }
+
     static func unsigned(_ name: String, _ summary: String) -> Parameter<UInt64?> {
         Self.optional(name, .number(nil), summary) { text throws(APIFailure) in
             guard let number = UInt64(text) else {
