@@ -633,6 +633,8 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case m22ReleaseIsAwaited
     /// A voter discards its data before others have taken over.
     case m22HandoverIsAwaited
+    /// A non-voter leaves while a reconfiguration that it has prepared for is proposed.
+    case m22OfferedVoteIsAwaited
     /// A host that fails to leave never opens a session again.
     case m22FailureIsUndone
     /// A restored cluster starts its jobs at once.

@@ -12,7 +12,8 @@ extension MutationTest {
         Self.randomized(.departures, .m22IntentOutlastsGuard, violates: [.departureIsComplete]),
         Self.randomized(.departures, .m22ReleaseIsAwaited, violates: [.departureIsComplete]),
         Self.randomized(.departures, .m22HandoverIsAwaited, violates: [.departureIsComplete]),
-        Self.randomized(.departures, .m22FailureIsUndone, violates: [.liveness]),
+        Self.randomized(.departures, .m22OfferedVoteIsAwaited, violates: [.departureIsComplete]),
+        Self.randomized(.departures, .m22FailureIsUndone, violates: [.departureIsComplete]),
         Self.randomized(
             .members, .m4SealedIsSilent, violates: Self.lostWriteInvariants),
         Self.randomized(

@@ -57,8 +57,13 @@ extension Node {
     }
 
     private mutating func advance(_ request: DepartureRequest, isLate: Bool) -> Bool {
+        // mutant m22OfferedVoteIsAwaited: false
+        let mayBecomeVoter = self.voterChange.mayBecomeVoter(
+            after: self.configuration?.version, self.outbox)
         switch request {
         case .check, .resume: return true
+        // The peers reject a removed non-voter, which would then not learn that it is needed.
+        case .releaseSession where mayBecomeVoter && !isLate: return false
         case .stopRuns: return self.runs.stopAll(&self.outbox)
         // A guard that is only reconnecting still has its session.
         case .releaseSession where self.session.guardLink == nil:

@@ -209,7 +209,8 @@ extension Node {
     mutating func handlePrefetch(_ attempt: UInt64, from host: HostName) {
         guard let configuration = self.configuration, !self.membership.isSealing,
             self.rollbackDetector.mayVote,
-            !self.isListed(in: configuration.voters) || self.isActiveVoter
+            // M22: a host that is leaving takes no vote.
+            self.isVoter ? self.isActiveVoter : self.session.intent == .serve
         else { return }
         self.startTransfer(of: configuration.version)
         self.reconfiguration.extendPrefetch(for: Self.prefetchDuration, self.outbox)
@@ -225,6 +226,10 @@ extension Node {
         let test = self.testDisk(for: attempt, of: host)
         // mutant m14DiskIsTested: test > 0
         let isDiskWorking = test <= self.acceptor.durableWrite
+        if !self.isVoter {
+            self.voterChange.offerVote(
+                after: configuration.version, for: self.settings.requestTimeout, self.outbox)
+        }
         self.outbox.send(.prefetchStatus(attempt: attempt, isCaughtUp && isDiskWorking), to: host)
     }
 

@@ -234,9 +234,10 @@ extension Node {
         guard !self.voterChange.hasExpired(self.outbox) else { return self.endVoterChange() }
         guard self.isMajorityActive else { return self.voterChange.scheduleRetry(&self.outbox) }
         guard next.version == self.configuration.map({ $0.version + 1 }),
-            // One of the next voters may have been replaced under the same name in the meantime.
+            // One of the next voters may have left, or been replaced under the same name, in the meantime.
             next.voters.allSatisfy({
                 self.membership.acceptor(of: $0.host) == $0.acceptor && self.hasSource($0)
+                    && (self.isMember($0) || next.previousVoters.contains($0))
             })
         else { return self.endVoterChange() }
         self.voterChange.scheduleRetry(&self.outbox)

@@ -52,6 +52,8 @@ struct SimulatedHost: Sendable {
     var connectionCount: UInt64 = 0
     /// The ID of the agent's connection to the guard, or `nil` if it is not connected.
     var connection: UInt64?
+    /// The connection on which the agent last asked for the end of a session, and its epoch.
+    var lastRetirement: (connection: UInt64, epoch: Epoch)?
     /// The ID of the connection from which the guard accepts requests.
     var guardConnection: UInt64?
     /// The incarnation of the agent that saw its guard die, until it has verified that no process

@@ -221,6 +221,9 @@ extension Simulation {
     mutating func sendToGuard(_ host: Int, _ request: GuardRequest, after delay: Duration) {
         self.log(host, "agent", "sends to its guard: \(request.summary)")
         guard let connection = self.hosts[host].connection else { return }
+        if case .retire(let epoch) = request {
+            self.hosts[host].lastRetirement = (connection, epoch)
+        }
         if case .renew(let epoch, _, let deadlines) = request {
             self.hosts[host].launchDeadline = LaunchDeadline(epoch: epoch, soft: deadlines.soft)
         }

@@ -177,6 +177,7 @@ extension Simulation {
             self.controllers.requests[self.controllers.lastRequest] = id.map {
                 ($0, request.internalEntry)
             }
+            if request == .departure(.resume) { self.checkRelease(on: host) }
             self.log(host, "control", "sends: \(Self.text(ofController: request))")
             self.deliverToAgent(host, .requested(self.controllers.lastRequest, request))
         case .submit(let work): self.submit(work, on: host)

@@ -20,6 +20,10 @@ extension Simulation {
             self.depart(other, on: caller, after: self.random.duration(upTo: .seconds(1)))
         }
         switch self.random.below(8) {
+        // The host that inherits a vote leaves while it prepares for that.
+        case 2..<5:
+            let heir = self.random.below(self.hosts.count)
+            self.depart(.leave, on: heir, after: self.random.duration(upTo: .milliseconds(1200)))
         case 0: self.disconnectGuard(caller)
         case 1:
             self.stopGuard(
@@ -60,7 +64,9 @@ extension Simulation {
             }
             if disposal == .delete, self.isMember(self.hosts[host]) || self.isNeeded(host) {
                 self.checker.fail(
-                    .departureIsComplete, "\(name) deletes data that the cluster needs")
+                    .departureIsComplete,
+                    "\(name) deletes data that \(self.chosenConfiguration.map { "\($0)" } ?? "") needs"
+                )
             }
             // The other checks assume that the cluster lasts, so the disk refuses to end it.
             let isEmptied =
@@ -84,6 +90,19 @@ extension Simulation {
             && self.hosts.count(where: self.isServing) < configuration.majority
     }
 
+    /// Checks that an agent that gives up leaving has asked its present guard to retire the session.
+    mutating func checkRelease(on host: Int) {
+        let machine = self.hosts[host]
+        guard !machine.isHung, machine.connection != nil,
+            case .serving(let epoch, _)? = machine.node?.value.status(
+                at: machine.clock.read(at: self.now)
+            ).session,
+            machine.lastRetirement.map({ $0 != (machine.connectionCount, epoch) }) ?? true
+        else { return }
+        self.checker.fail(
+            .departureIsComplete, "\(machine.name) has not tried to release its session")
+    }
+
     /// Restarts an agent that has left, while its guard keeps running.
     mutating func restartAfterLeaving(_ host: Int, isEmptied: Bool) {
         self.killAgent(host)
@@ -94,6 +113,13 @@ extension Simulation {
     /// Requires an outcome of every command, however long the guard or the quorum was away (I82).
     mutating func requireDeparturesEnded() {
         for (host, agent) in self.controllers.agents.sorted(by: { $0.key < $1.key }) {
+            if self.settings.hasDepartures, self.violation == nil, self.isMember(self.hosts[host]),
+                self.chosenSession(of: host)?.isOpen != true,
+                agent.cache.health.status.quorum.isAvailable
+            {
+                self.checker.fail(
+                    .departureIsComplete, "\(self.names[host]) has stayed without a session")
+            }
             for case .depart(let departure, _, _) in agent.pending.values
             where self.violation == nil {
                 self.checker.fail(
