@@ -40,7 +40,7 @@ struct DeploymentStepTests {
             _ number: UInt64, _ target: DeploymentTarget, isOwnerCommitted: Bool = true,
             ifRevision: UInt64? = nil
         ) throws -> KeyRecordChange.Refusal? {
-            var staging = DeploymentStep.Staging()
+            var staging = DeploymentStep.MarkParameters()
             (staging.owner, staging.isOwnerCommitted) = (self.record.fence, isOwnerCommitted)
             (staging.isInstance, staging.expectedRevision) = (self.isInstance, ifRevision)
             return try self.step(number, .stage(target, staging))

@@ -235,7 +235,7 @@ extension MutationTest {
     /// The clauses that a controller also checks in its cache, or whose race is very narrow.
     private static let deploymentSteps: [MutationTest] = [
         Self.unit(.c25RevisionIsCompared, "staging compares the named revision", .revisions) {
-            var staging = DeploymentStep.Staging()
+            var staging = DeploymentStep.MarkParameters()
             (staging.owner, staging.expectedRevision) = (1, 7)
             return Self.changed(Self.deployed(), by: 2, .stage(.delete, staging)) == nil
         },
@@ -253,7 +253,7 @@ extension MutationTest {
         Self.unit(
             .c34StepNamesDeployment, "a late promotion meets a later mark", .laterDeploymentWins
         ) {
-            var staging = DeploymentStep.Staging()
+            var staging = DeploymentStep.MarkParameters()
             staging.owner = 1
             let staged = Self.changed(Self.deployed(), by: 2, .stage(.delete, staging))
             return staged != nil && Self.changed(staged, by: 1, .promote(.init())) == nil
@@ -271,7 +271,7 @@ extension MutationTest {
             guard let host = try? HostName("h0") else { return false }
             let claim = KeyRecordChange.claim(
                 session: SessionID(host: host, epoch: 1), nonce: Self.request, at: Self.epoch)
-            var staging = DeploymentStep.Staging()
+            var staging = DeploymentStep.MarkParameters()
             staging.owner = 1
             let staged = Self.changed(
                 Self.changed(Self.deployed(), claim), by: 2, .stage(.delete, staging))

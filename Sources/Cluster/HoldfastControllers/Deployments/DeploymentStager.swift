@@ -13,16 +13,16 @@ struct DeploymentStager: Controller {
         case job(ControllerOperationID, index: Int)
     }
 
-    private var stagings: [ControllerOperationID: DeploymentStaging] = [:]
+    private var submissions: [ControllerOperationID: DeploymentSubmission] = [:]
     private var responses: [(NodeResponse, Tag)] = []
     private var cancellations: [(id: ControllerOperationID, nonce: UInt64)] = []
     private var isLedgerBusy = false
 
-    var interval: Duration? { self.stagings.isEmpty ? nil : .milliseconds(100) }
+    var interval: Duration? { self.submissions.isEmpty ? nil : .milliseconds(100) }
 
     mutating func accept(_ work: ControllerOperation, id: ControllerOperationID) -> Bool {
         switch work {
-        case .deploy(let request): self.stagings[id] = DeploymentStaging(request)
+        case .deploy(let request): self.submissions[id] = DeploymentSubmission(request)
         case .cancelDeployment(let nonce): self.cancellations.append((id, nonce))
         default: return false
         }
@@ -40,10 +40,10 @@ struct DeploymentStager: Controller {
 
     mutating func reconcile(_ cache: ClusterCache, at now: EventTime) -> [ControllerRequest<Tag>] {
         var requests: [ControllerRequest<Tag>] = []
-        let ids = self.stagings.keys.sorted()
+        let ids = self.submissions.keys.sorted()
         for (id, nonce) in exchange(&self.cancellations, with: []) {
-            for id in ids where self.stagings[id]?.request.nonce == nonce {
-                self.stagings[id]?.refuse(.canceled)
+            for id in ids where self.submissions[id]?.request.nonce == nonce {
+                self.submissions[id]?.refuse(.canceled)
             }
             requests.append(.effect(.reply(id, .done)))
         }
@@ -51,30 +51,30 @@ struct DeploymentStager: Controller {
         for (response, tag) in exchange(&self.responses, with: []) {
             switch (tag, response) {
             case (.job(let id, let index), _):
-                self.stagings[id]?.receive(response, forJob: index, cache, at: now)
+                self.submissions[id]?.receive(response, forJob: index, cache, at: now)
             case (.ledger(let ids, _), .entry(let found, _)):
                 (self.isLedgerBusy, record) = (false, found)
                 let ledger = DeploymentLedger(in: found)
-                for id in ids { self.stagings[id]?.receive(ledger, cache, at: now) }
+                for id in ids { self.submissions[id]?.receive(ledger, cache, at: now) }
             case (.ledger(let ids, let isWrite), _):
                 self.isLedgerBusy = false
-                for id in ids { self.stagings[id]?.ledgerFailed(response, isWrite, at: now) }
+                for id in ids { self.submissions[id]?.ledgerFailed(response, isWrite, at: now) }
             }
         }
         for id in ids {
-            for (index, request) in self.stagings[id]?.nextRequests(cache, at: now) ?? [] {
+            for (index, request) in self.submissions[id]?.nextRequests(cache, at: now) ?? [] {
                 requests.append(.node(request, .job(id, index: index)))
             }
-            guard let result = self.stagings[id]?.result else { continue }
-            let superseded = self.stagings.removeValue(forKey: id)?.superseded.sorted() ?? []
+            guard let result = self.submissions[id]?.result else { continue }
+            let superseded = self.submissions.removeValue(forKey: id)?.superseded.sorted() ?? []
             requests.append(.effect(.reply(id, .deployment(result, superseded: superseded))))
         }
-        let writers = ids.filter { self.stagings[$0]?.needsLedger(at: now) == true }
+        let writers = ids.filter { self.submissions[$0]?.needsLedger(at: now) == true }
         guard !self.isLedgerBusy, !writers.isEmpty else { return requests }
         self.isLedgerBusy = true
         let known = DeploymentLedger(in: record)
         var ledger = known
-        for id in writers { self.stagings[id]?.edit(&ledger, cache, at: now) }
+        for id in writers { self.submissions[id]?.edit(&ledger, cache, at: now) }
         let request: NodeRequest =
             ledger == known
             ? .readEntry(DeploymentLedger.entry, within: nil)

@@ -6,7 +6,7 @@ package import HoldfastCore
 package struct DeploymentStep: Hashable, Sendable {
     package enum Action: Hashable, Sendable {
         /// Replaces the mark of an earlier deployment, which has ended.
-        case stage(DeploymentTarget, Staging)
+        case stage(DeploymentTarget, MarkParameters)
         /// Replaces the requested change with one that takes it back.
         case revert(DeploymentTarget)
         /// Makes the staged change, or lets it wait if it needs the turn of its pool.
@@ -18,7 +18,7 @@ package struct DeploymentStep: Hashable, Sendable {
         case close(isCommitted: Bool)
     }
 
-    package struct Staging: Hashable, Sendable {
+    package struct MarkParameters: Hashable, Sendable {
         package var batch: UInt32 = 0
         package var isInstance = false
         /// The `KeyRecord.fence` that the stager has read.
@@ -132,7 +132,7 @@ extension KeyRecord {
     }
 
     fileprivate mutating func stage(
-        _ target: DeploymentTarget, for number: UInt64, _ staging: DeploymentStep.Staging,
+        _ target: DeploymentTarget, for number: UInt64, _ staging: DeploymentStep.MarkParameters,
         at now: WallTime
     ) -> Bool {
         // mutant c33OwnerIsNamed: true
@@ -156,7 +156,7 @@ extension KeyRecord {
 
     /// Returns the rollback point that a deployment gives the job (C37).
     private func nextPoint(
-        before number: UInt64, _ staging: DeploymentStep.Staging, at now: WallTime
+        before number: UInt64, _ staging: DeploymentStep.MarkParameters, at now: WallTime
     )
         -> RollbackPoint
     {
@@ -345,7 +345,7 @@ extension ByteReader {
         switch tag {
         case 1, 7:
             let target = try self.deploymentTarget(EncodedJobSpec.init(bytes:))
-            var staging = DeploymentStep.Staging()
+            var staging = DeploymentStep.MarkParameters()
             (staging.batch, staging.isInstance) = (try self.integer(), try self.bool())
             (staging.owner, staging.isOwnerCommitted) = (try self.smallCounter(), try self.bool())
             staging.expectedRevision = try self.bool() ? try self.varint() : nil

@@ -145,7 +145,7 @@ enum EncodingSamples {
         leaseDuration: .seconds(6))
 
     private static var steps: [KeyRecordChange] {
-        var staging = DeploymentStep.Staging()
+        var staging = DeploymentStep.MarkParameters()
         (staging.point, staging.keepsBase) = (RollbackPoint(before: 3), true)
         let actions: [DeploymentStep.Action] = [
             .stage(DeploymentTarget(plain, set: "h1:/jobs.yaml"), .init()), .revert(.delete),

@@ -8,7 +8,7 @@ import HoldfastRecords
 ///                    └────────────┴────────────┴──▶ abandoning
 ///
 /// All jobs are read before any other deployment is superseded, so that a refusal rarely disturbs one.
-struct DeploymentStaging: Sendable {
+struct DeploymentSubmission: Sendable {
     private enum Phase: Equatable {
         case opening, reading, superseding, marking, committing
         case abandoning(DeploymentRequest.Refusal)
@@ -263,7 +263,7 @@ struct DeploymentStaging: Sendable {
                 requests.append((index, .read(job.key)))
                 continue
             }
-            var staging = DeploymentStep.Staging()
+            var staging = DeploymentStep.MarkParameters()
             (staging.batch, staging.isInstance) = (row.batchCount, job.key.template != nil)
             (staging.owner, staging.isOwnerCommitted) = (
                 owner, self.ledger[owner]?.isCommitted == true
