@@ -6,7 +6,7 @@ import NIOCore
 
 /// This host's event log.
 ///
-/// It keeps recent events in memory, archives all events on disk and notifies subscribers.
+/// It keeps recent events in memory, archives them on disk and notifies subscribers.
 ///
 /// Confined to the API loop.
 package final class EventLog {
@@ -49,6 +49,8 @@ package final class EventLog {
     }
 
     private static let retainedCount = 4096
+    /// The greatest distance between the newest index and the newest archived one.
+    private static let unarchivedLimit: UInt64 = 1024
     /// How long events are collected before they are written to the archive together.
     private static let batchDelay = TimeAmount.milliseconds(10)
 
@@ -57,6 +59,7 @@ package final class EventLog {
     private var unwritten: [Category: [Entry]] = [:]
     private var entries: [Entry] = []
     private var lastIndex: UInt64
+    private var lastArchivedIndex: UInt64
     private var subscribers: [UInt64: (Entry) -> Void] = [:]
     private var subscriberOrder: [UInt64] = []
     private var lastSubscriberID: UInt64 = 0
@@ -75,14 +78,19 @@ package final class EventLog {
                 )
             })
         self.loop = loop
-        self.lastIndex = self.archives.values.map(\.lastIndex).max() ?? 0
+        self.lastArchivedIndex = self.archives.values.map(\.lastIndex).max() ?? 0
+        // A client may resume after an index that the previous agent has not archived.
+        self.lastIndex =
+            self.lastArchivedIndex > 0 ? self.lastArchivedIndex + Self.unarchivedLimit : 0
     }
 
     func append(_ event: ClusterEventLogEntry, at wall: WallTime) {
         self.lastIndex += 1
         let entry = Entry(index: self.lastIndex, at: wall, event: event)
         self.entries.append(entry)
-        if event.isArchived { self.archive(entry) }
+        if event.isArchived || entry.index >= self.lastArchivedIndex + Self.unarchivedLimit {
+            self.archive(entry)
+        }
         // Drop old events in batches, so that appending stays cheap.
         if self.entries.count > 2 * Self.retainedCount {
             self.entries.removeFirst(self.entries.count - Self.retainedCount)
@@ -92,6 +100,7 @@ package final class EventLog {
 
     private func archive(_ entry: Entry) {
         let category = Category(entry.event.kind)
+        self.lastArchivedIndex = entry.index
         self.unwritten[category, default: []].append(entry)
         guard self.unwritten[category]?.count == 1 else { return }
         // Audit records are written without delay, because the agent may be stopped right after it

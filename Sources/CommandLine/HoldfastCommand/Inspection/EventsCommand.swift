@@ -12,7 +12,8 @@ struct EventsCommand: ParsableCommand {
         discussion: """
             The events are those that the queried host received while its agent was running. Each \
             host keeps 16 MB (about 150,000 events) in the files 'events*' next to the logs. \
-            The events of a job that delivers an alert are shown only if you name that job.
+            The events of a job that delivers an alert are shown only if you name that job. For the older \
+            events of a lock, ask the host of its holder.
 
             The audit trail names the user of every change, task and backup. It has its own \
             files, 'audit*', so other events cannot displace it.

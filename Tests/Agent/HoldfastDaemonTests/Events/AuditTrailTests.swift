@@ -87,6 +87,26 @@ struct AuditTrailTests {
         #expect(outcomes == [.unknown])
     }
 
+    @Test("The indexes of events do not go back after a restart", arguments: [30, 3000])
+    func indexesAfterRestart(unarchivedCount: Int) throws {
+        let logs = try LogFixture()
+        @Sendable func open() -> EventLog {
+            EventLog(directory: logs.path, archiveLoop: logs.loop, loop: logs.loop)
+        }
+        let next = try logs.loop.flatSubmit {
+            let log = open()
+            for number in 0...unarchivedCount {
+                var event = ClusterEventLogEntry(kind: .locked, text: "locked")
+                event.isArchived = number == 0
+                log.append(event, at: WallTime(milliseconds: 1))
+            }
+            return logs.loop.scheduleTask(in: .milliseconds(50)) { [next = log.nextIndex] in next }
+                .futureResult
+        }.wait()
+        #expect(try logs.loop.submit { open().nextIndex }.wait() >= next)
+        try logs.shutDown()
+    }
+
     @Test("A flood of lock and task events does not evict a change from memory or disk")
     func flood() throws {
         let logs = try LogFixture()
