@@ -72,7 +72,7 @@ package enum OpenAPI {
         let words = main.path.split(whereSeparator: "/{}-.".contains).filter { $0 != "v1" }
         let name = words.map { $0.prefix(1).uppercased() + $0.dropFirst() }.joined()
         let description =
-            main.summary
+            (main.isInternal ? "Internal, and not stable. " : "") + main.summary
             + others.map { " With `\($0.selector?.name ?? "")`: \($0.summary)" }.joined()
         var seen: Set<String> = []
         let parameters = ([main] + others).flatMap(\.parameters)
@@ -110,7 +110,7 @@ package enum OpenAPI {
             "operationId": .string(main.method.rawValue.lowercased() + name),
             "summary": .string(main.summary), "description": .string(description),
             "parameters": .array(parameters), "requestBody": bodies.isEmpty ? nil : body,
-            "responses": Self.object(responses),
+            "responses": Self.object(responses), "x-internal": main.isInternal ? .bool(true) : nil,
         ])
     }
 

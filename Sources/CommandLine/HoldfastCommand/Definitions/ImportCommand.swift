@@ -26,6 +26,8 @@ struct ImportCommand: ParsableCommand {
             and drop-ins that belong to a unit, the files that a supervisord configuration \
             includes, and the .env beside a Procfile.
 
+            The output is not stable, and may change in any release.
+
             EXIT STATUS:
               0   There are no warnings.
               1   The jobs file has warnings. Read them before you apply it.

@@ -19,6 +19,8 @@ struct DrillCommand: ParsableCommand {
 
             Press Ctrl-C to end the drill early and move the job back.
 
+            The output is not stable, and may change in any release.
+
             EXIT STATUS:
               0   The job ran on every host that was tried, and was silent while frozen.
               1   A host could not run the job, it was not silent, or you did not confirm.

@@ -28,6 +28,8 @@ struct EachCommand: TimeLimitedCommand, Sendable {
             command waits while its output cannot be printed or buffered. The commands end when \
             'each' ends. For work that must outlive your terminal, use 'holdfast queue add'.
 
+            This command is not stable, and may change in any release.
+
             Exit status: 0 all commands succeeded; 1 to 100 the number of failed lines; 101 \
             more than 100 failed; 64 invalid command line; 255 any other error.
 

@@ -19,6 +19,8 @@ struct UICommand: ParsableCommand {
             The pages show what you may see with other commands. If you may change jobs, they \
             have buttons to run, restart, stop and pause jobs, to retry tasks and to drain hosts.
 
+            This command is not stable, and may change in any release.
+
             EXIT STATUS:
               0   The command was interrupted.
               69  The agent is unreachable.

@@ -43,6 +43,14 @@ package class AnyEndpoint: @unchecked Sendable {
         recovery,
     ].flatMap(\.self)
 
+    /// Whether the operation exists only for Holdfast's own commands, so that any release may change it.
+    package var isInternal: Bool {
+        let endpoints: [AnyEndpoint] = [
+            .freezeJob, .thawJob, .attachToRun, .checkPrerequisites, .checkEngine, .auditSchedules,
+        ]
+        return endpoints.contains { $0 === self }
+    }
+
     package let method: Method
     /// The path template, in which a segment in braces names a path parameter.
     package let path: String
