@@ -135,7 +135,9 @@ struct DepartureController: Controller {
             case (.stopRuns, _), (.resume, _), (.undrain, _): true
             case (.awaitHandover, _): intent.outcome == .removed
             case (.revokeInvitations, _): isGone
-            case (.remove, _): isGone || cache.hostRecords[host]?.isMember == false
+            case (.remove, _) where host == cache.host: isGone || cache.health.knowsOwnRemoval
+            case (.remove, _):
+                cache.hostRecords[host]?.isMember == false && !cache.hosts.contains(host)
             case (.check, _), (.drain, _), (.releaseSession, _): false
             }
         let attempts = intent.attempts.take()
@@ -144,6 +146,7 @@ struct DepartureController: Controller {
         guard !hasSucceeded else {
             intent.steps.removeFirst()
             intent.isPartial = intent.isPartial || step != .check
+            if step == .remove { intent.undo.removeAll { $0 == .undrain } }
             if step == .check {
                 // A drain of the operator outlasts a failed command.
                 let isDrained = cache.hostRecords[host]?.isDrained(at: cache.clusterTime(at: now))
@@ -163,7 +166,7 @@ struct DepartureController: Controller {
         } else {
             intent.outcome = .failed(step, unknown ?? response, isPartial: intent.isPartial)
             // mutant m22FailureIsUndone: [Departure.Step]()
-            intent.steps = [.check, .drain, .awaitHandover].contains(step) ? [] : intent.undo
+            intent.steps = step == .check || step == .drain ? [] : intent.undo
         }
     }
 
@@ -204,7 +207,7 @@ struct DepartureController: Controller {
     /// Returns whether the cluster continues without this host, which may still vote until it is replaced (M12).
     private func isRemoved(_ cache: ClusterCache) -> Bool {
         cache.health.isRemoved || self.wasReportedRemoved
-            || cache.hostRecords[cache.host]?.isMember == false && !cache.hasLostAllServers
+            || cache.health.knowsOwnRemoval && !cache.hasLostAllServers
     }
 
     /// Returns whether the quorum is lost, and no reachable host has the data to recover from.

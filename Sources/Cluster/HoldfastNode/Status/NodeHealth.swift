@@ -13,6 +13,8 @@ package struct NodeHealth: Sendable {
     package var openSession: SessionID?
     /// Whether peers reject this host because it was removed from the cluster.
     package var isRejectedByPeers = false
+    /// Whether a record says that this data directory was removed, and not an earlier one with this host's name.
+    package var knowsOwnRemoval = false
     /// Whether a recovery has removed this host, which may have writes that the cluster lacks.
     package var wasDeclaredLost = false
     /// The members that refuse this host, because a copy of it is connected (M20).
@@ -132,6 +134,9 @@ extension Node {
         health.isRejectedByPeers = self.isRejectedByPeers(at: now.clocks)
         if !self.isExcludedByRecovery(at: now.clocks) {
             health.foreignHosts = self.foreignVersions(at: now.clocks).keys.sorted()
+        }
+        if let record = self.membership.record(of: self.settings.host), !record.isMember {
+            health.knowsOwnRemoval = record.acceptor == self.membership.acceptor
         }
         health.isOnHold = self.currentHold?.isHeld == true
         health.wasDeclaredLost =
