@@ -51,7 +51,7 @@ def call(method, template, *segments, at=h1, body=None, status=200, until=bool, 
     if isinstance(body, dict):
         validate(body, operation["requestBody"]["content"]["application/json"]["schema"])
     path = template.format(**{n: urllib.parse.quote(s, safe="") for n, s in zip(names, segments)})
-    target = path + "?" + urllib.parse.urlencode(query).replace("=True", "=1")
+    target = path + "?" + urllib.parse.urlencode(query).replace("=True", "=1").replace("=False", "=0")
     deadline = time.monotonic() + 45
     while True:
         response = send(at, method, target, body)
@@ -236,7 +236,7 @@ def entries():
 
 def sequences():
     sequence = "/v1/sequences/{sequence}"
-    call("POST", sequence + "/next", "free", count=2, agreed=0)
+    call("POST", sequence + "/next", "free", count=2, agreed=False)
     call("POST", sequence + "/next", "agreed", agreed=True)
     call("POST", sequence + "/mine", "free")
     call("GET", sequence + "/map", "free", number=1)

@@ -61,7 +61,11 @@ struct ReferenceTests {
             page.section("Job fields") + "\n- `queue`" + queue + "\n- `cluster_alerts`" + alerts
         ) { text throws(InvalidConfigFileError) in
             let key = text.contains("[x], cluster_alerts") ? ".cluster" : "x"
-            return try reader("{version: 1, jobs: {\(key): ", "}}")(text)
+            return try reader("{version: 1, jobs: {\(key): ", "}}")(text).map {
+                var spec = $0
+                spec.settleSequenceKind(free: [])
+                return spec
+            }
         }
         // Without `jobs`, a file with fields such as `name` is rejected as a host configuration.
         let topLevel = Self.accepted(try Self.candidates(), at: []) {

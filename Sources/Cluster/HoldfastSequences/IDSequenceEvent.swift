@@ -125,17 +125,6 @@ package struct IDSequenceSummary: Hashable, Sendable {
     ///
     /// The list is empty while a view is being formed.
     package var view: [HostName]
-
-    package init(
-        name: IDSequenceName, allocatedCount: UInt64, last: UInt64, owners: [Owner],
-        view: [HostName]
-    ) {
-        self.name = name
-        self.allocatedCount = allocatedCount
-        self.last = last
-        self.owners = owners
-        self.view = view
-    }
 }
 
 /// The replacement of one of this host's sequence numbers, after it turned out to belong to another

@@ -9,13 +9,6 @@ package struct CommandFailure: UserFacingError, Hashable {
     package var next: String
     package var exitStatus: ExitStatusCode
 
-    package init(summary: String, why: String, next: String, exitStatus: ExitStatusCode) {
-        self.summary = summary
-        self.why = why
-        self.next = next
-        self.exitStatus = exitStatus
-    }
-
     /// Returns the error for an invalid command line.
     static func usage(_ why: String, next: String) -> CommandFailure {
         CommandFailure(summary: "invalid command line", why: why, next: next, exitStatus: .usage)

@@ -98,11 +98,11 @@ struct ClientJobTests {
     @Test("status reports the host and quorum counts")
     func clusterStatus() async throws {
         try await Self.withClient { server, holdfast in
-            let status = try await holdfast.status()
+            let status = try await holdfast.call(EndpointRequest(.status))
             #expect(status.quorum.ok)
             #expect(status.host == "h1" && status.quorum.of == 1)
             try server.reportNoQuorum()
-            let minority = try await holdfast.status()
+            let minority = try await holdfast.call(EndpointRequest(.status))
             #expect(!minority.quorum.ok && minority.quorum.have == 1)
             #expect(minority.quorum.of == 3 && minority.quorum.need == 2)
         }
@@ -113,7 +113,7 @@ struct ClientJobTests {
     func eventStream() async throws {
         try await Self.withClient { server, holdfast in
             let stream = ScriptedStream(events: .followEvents, of: server)
-            let events = try await holdfast.events()
+            let events = try await holdfast.stream(EndpointRequest(.followEvents))
             for index in UInt64(1)...3 {
                 try stream.send(
                     EventDocument(
@@ -139,7 +139,9 @@ struct ClientJobTests {
     func droppedEventStream() async throws {
         try await Self.withClient { server, holdfast in
             let stream = ScriptedStream(events: .followEvents, of: server)
-            for try await event in try await holdfast.events(since: 0).prefix(0) {
+            for try await event in try await holdfast.stream(
+                EndpointRequest(.followEvents).with(.sinceIndex, 0)
+            ).prefix(0) {
                 Issue.record("\(event)")
             }
             try await server.waitUntil("the subscription to end") { _ in stream.openCount == 0 }

@@ -29,18 +29,29 @@ struct ClientOperationTests {
                 .init(key: "web", job: ["command": ["/bin/sleep", "9"]]),
             ])
             #expect(result.results.map(\.outcome) == [.created, .created])
-            #expect(try await holdfast.timers().timers.map(\.key) == ["backup"])
-            #expect(try await holdfast.nextTicks(of: "backup", count: 1).ticks.count == 1)
+            #expect(
+                try await holdfast.call(EndpointRequest(.listTimers)).timers.map(\.key) == [
+                    "backup"
+                ])
+            #expect(
+                try await holdfast.call(EndpointRequest(.nextTicks, "backup").with(.tickCount, 1))
+                    .ticks.count == 1)
             #expect(try await holdfast.pauseSchedule("backup", for: .seconds(60)).state == .paused)
             #expect(try await holdfast.resumeSchedule("backup").state == .scheduled)
             #expect(
-                await Self.code { try await holdfast.acknowledgeTick(of: "backup") } == .conflict)
+                await Self.code {
+                    try await holdfast.call(EndpointRequest(.acknowledgeTick, "backup"))
+                } == .conflict)
             try await holdfast.runNow("backup")
             #expect(await Self.code { try await holdfast.runNow("backup") } == .busy)
             #expect(await Self.code { try await holdfast.tickHistory(of: "web") } == .conflict)
             #expect(await Self.code { try await holdfast.tickHistory(of: "x") } == .notFound)
-            #expect(try await holdfast.auditSchedules().findings.isEmpty)
-            #expect(try await holdfast.deleteJobs(["backup", "x"]).unknownKeys == ["x"])
+            #expect(try await holdfast.call(EndpointRequest(.auditSchedules)).findings.isEmpty)
+            #expect(
+                try await holdfast.call(
+                    EndpointRequest(
+                        .deleteJobs, body: BulkJobDeletionRequest(keys: ["backup", "x"]))
+                ).unknownKeys == ["x"])
         }
     }
 
@@ -82,7 +93,9 @@ struct ClientOperationTests {
             let all = try await holdfast.logs(of: "k").reduce([UInt8]()) { $0 + $1.bytes }
             #expect(all == Array("one\n".utf8))
             #expect(await Self.code { try await holdfast.logs(of: "x") } == .notFound)
-            let events = try await holdfast.eventHistory(of: "k").events
+            let events = try await holdfast.call(
+                EndpointRequest(.listEvents).with(.eventKey, text: "k")
+            ).events
             #expect(events.contains { $0.kind == "started" })
         }
     }
@@ -90,19 +103,32 @@ struct ClientOperationTests {
     @Test("Membership calls report the hosts, and their errors have the documented codes")
     func membership() async throws {
         try await Self.withClient { _, holdfast async throws in
-            #expect(try await holdfast.hosts().hosts.map(\.host) == ["h1"])
-            #expect(try await holdfast.voters().voters == ["h1"])
-            #expect(try await holdfast.balance(dryRun: true).moves.isEmpty)
+            #expect(
+                try await holdfast.call(EndpointRequest(.listHosts)).hosts.map(\.host) == ["h1"])
+            #expect(try await holdfast.call(EndpointRequest(.listVoters)).voters == ["h1"])
+            #expect(try await holdfast.call(EndpointRequest(.previewBalance)).moves.isEmpty)
             let codes = [
-                await Self.code { try await holdfast.createCluster("other") },
-                await Self.code { try await holdfast.invite() },
-                await Self.code { try await holdfast.leave() },
-                await Self.code { try await holdfast.drain("h9") },
-                await Self.code { try await holdfast.uploadBackup([1], at: 0) },
+                await Self.code {
+                    try await holdfast.call(
+                        EndpointRequest(.createCluster).with(.newClusterName, "other"))
+                },
+                await Self.code { try await holdfast.call(EndpointRequest(.invite)) },
+                await Self.code { try await holdfast.call(EndpointRequest(.leave)) },
+                await Self.code { try await holdfast.call(EndpointRequest(.drainHost, "h9")) },
+                await Self.code {
+                    try await holdfast.call(
+                        EndpointRequest(.uploadBackup, bytes: [1]).with(.offset, 0))
+                },
             ]
             #expect(codes.allSatisfy { $0 == .conflict }, "\(codes)")
-            #expect(await Self.code { try await holdfast.setVoterCount(2) } == .invalidRequest)
-            #expect(await Self.code { try await holdfast.join("x") } == .invalidRequest)
+            #expect(
+                await Self.code {
+                    try await holdfast.call(EndpointRequest(.setVoterCount).with(.voterCount, 2))
+                } == .invalidRequest)
+            #expect(
+                await Self.code {
+                    try await holdfast.call(EndpointRequest(.join).with(.invitation, text: "x"))
+                } == .invalidRequest)
         }
     }
 

@@ -24,12 +24,19 @@ struct ClientSequenceTests {
             #expect(try await orders.next(100) == Array(3...102))
             #expect(try await orders.mine == 1)
             #expect(try await orders.current(7) == 7)
-            #expect(try await holdfast.sequences().sequences.map(\.last) == [102])
+            #expect(
+                try await holdfast.call(EndpointRequest(.listSequences)).sequences.map(\.last) == [
+                    102
+                ])
             let agreed = holdfast.sequence("invoices")
             #expect(try await agreed.next() == 1)
-            #expect(try await agreed.resume(after: 50).number == 50)
             #expect(
-                try await holdfast.sequences(named: "invoices").sequences.map(\.kind) == [.agreed])
+                try await holdfast.call(
+                    EndpointRequest(.resumeSequence, "invoices").with(.highestInUse, text: "50")
+                ).number == 50)
+            #expect(
+                try await holdfast.call(EndpointRequest(.getSequence, "invoices")).sequences.map(
+                    \.kind) == [.agreed])
             server.loseQuorum(for: .nextNumbers)
             let failure = await #expect(throws: HoldfastError.self) {
                 try await agreed.next()

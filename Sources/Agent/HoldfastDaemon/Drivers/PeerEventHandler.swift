@@ -13,12 +13,6 @@ package struct UnauthenticatedPeerRequest: Sendable {
     package var address: PeerAddress?
     /// The key that the host presented in the TLS handshake.
     package var key: TLSPeerPublicKey
-
-    package init(bytes: [UInt8], address: PeerAddress?, key: TLSPeerPublicKey) {
-        self.bytes = bytes
-        self.address = address
-        self.key = key
-    }
 }
 
 /// The delegate of the peer network.

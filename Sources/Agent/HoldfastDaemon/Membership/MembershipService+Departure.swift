@@ -69,46 +69,39 @@ extension MembershipService {
         of step: Departure.Step, in departure: Departure, _ response: NodeResponse,
         _ summary: String, isPartial: Bool
     ) -> APIFailure {
-        let host = self.hostInfo.host
-        var failure =
-            step == .revokeInvitations
-            ? self.context.failure(summary, response, checkWith: "holdfast invite --revoke")
-            : self.failure(response, summary)
-        let isUnknown = failure.status == 504
+        let (host, undrain) = (
+            self.hostInfo.host, "'holdfast undrain \(shell: self.hostInfo.host)'"
+        )
+        var failure = self.failure(response, summary)
+        let next: String
         switch (step, departure) {
         case (.releaseSession, _):
             return APIFailure(
                 status: 504, code: .partlyDone, summary: summary,
                 why: "the guard has not confirmed that all processes on \(host) have exited",
-                next:
-                    "its jobs may have been stopped. Remove the cause that 'holdfast status' shows, "
-                    + "or restart the machine, and repeat the command", exit: .temporary)
+                next: "its jobs may have been stopped. Remove the cause that 'holdfast status' "
+                    + "shows, or restart the machine, and repeat the command", exit: .temporary)
         case (.awaitHandover, _):
-            failure = APIFailure(
-                status: 503, summary: "\(host) has not finished leaving",
+            return APIFailure(
+                status: 504, code: .partlyDone, summary: "\(host) has not finished leaving",
                 why: "no other host has replaced it as a voter yet",
-                next: "keep this host running, and repeat the command in a minute", exit: .temporary
-            )
-            return failure.afterChange(next: failure.next)
-        case _ where !isPartial || failure.status != 503 && !isUnknown: return failure
+                next: "keep it running, and repeat the command in a minute", exit: .temporary)
+        case _ where !isPartial || failure.status != 503 && failure.status != 504: return failure
         case (.revokeInvitations, .remove(let other)):
-            failure =
-                self.context.failure(
-                    "removed \(other), but cannot revoke the invitations", response
-                ).afterChange
-            failure.document.hint = "once there is a quorum, run 'holdfast invite --revoke'"
+            failure = self.failure(response, "removed \(other), but cannot revoke the invitations")
+            next = "once there is a quorum, run 'holdfast invite --revoke'"
         case (_, .remove):
-            return failure.afterChange(
-                next: "the invitations were revoked; run the command again once there is a quorum")
+            next = "the invitations were revoked; run the command again once there is a quorum"
+        case (.remove, _) where failure.status == 504:
+            next =
+                "the jobs on \(host) were stopped, and it may have been removed. Once there is a quorum, run "
+                + "'holdfast leave' again. To stay, check that 'holdfast hosts' still lists it, and run \(undrain)"
         default:
-            let undrain = "'holdfast undrain \(shell: host)'"
-            failure = failure.afterChange
-            failure.document.hint =
-                isUnknown && step == .remove
-                ? "the jobs on \(host) were stopped, and it may have been removed. Once there is a quorum, run "
-                    + "'holdfast leave' again. To stay, check that 'holdfast hosts' still lists it, and run \(undrain)"
-                : "the jobs on \(host) were stopped. Once there is a quorum, run 'holdfast leave' again, or \(undrain) to stay"
+            next =
+                "the jobs on \(host) were stopped. Once there is a quorum, run 'holdfast leave' again, or \(undrain) to stay"
         }
+        failure = failure.afterChange
+        failure.document.hint = next
         return failure
     }
 
@@ -117,37 +110,27 @@ extension MembershipService {
         _ disposal: Departure.Disposal, _ completion: @escaping ReplyHandler<MembershipDocument>
     ) {
         let left = "\(self.hostInfo.host) has left \(self.clusterName)"
-        var document = MembershipDocument(
-            cluster: "", hosts: [], voters: [], desiredVoterCount: 0,
-            summary: disposal == .destroyCluster ? "Cluster \(self.clusterName) was deleted" : left)
+        let summary = disposal == .destroyCluster ? "Cluster \(self.clusterName) was deleted" : left
         if self.disposal == nil {
-            let promise = self.node.loop.makePromise(of: MembershipDocument.self)
-            self.disposal = promise.futureResult
-            func mark(warning: String?) {
-                self.node.onDataLoop { [restart = self.restart] in
-                    try restart.markToBeEmptied(keepsFiles: disposal != .delete)
-                } completion: { result in
-                    if case .success = result {
-                        self.restart.restart()
-                    } else {
-                        self.disposal = nil
-                    }
-                    document.summary += (try? result.get()) ?? ""
-                    document.warning = warning
-                    promise.completeWith(
-                        result.map { _ in disposal == .delete ? document.notingRevocation : document
-                        })
-                }
-            }
+            let warning = self.node.loop.makePromise(of: String?.self)
             if disposal == .destroyCluster, let configuration = self.cache.configuration {
-                self.context.eraseStore(of: configuration, mark)
+                self.context.eraseStore(of: configuration, warning.succeed)
             } else {
-                mark(
-                    warning: disposal == .delete
-                        ? self.node.faultToleranceWarning(isLeaving: true) : nil)
+                let text = self.node.faultToleranceWarning(isLeaving: true)
+                warning.succeed(disposal == .delete ? text : nil)
             }
+            self.disposal = warning.futureResult.hop(to: self.node.dataLoop).flatMapThrowing {
+                [restart = self.restart] warning in
+                var document = MembershipDocument(
+                    cluster: "", hosts: [], voters: [], desiredVoterCount: 0, summary: summary)
+                document.summary += try restart.markToBeEmptied(keepsFiles: disposal != .delete)
+                document.warning = warning
+                restart.restart()
+                return disposal == .delete ? document.notingRevocation : document
+            }.hop(to: self.node.loop)
         }
         self.disposal?.assumeIsolated().whenComplete { result in
+            if case .failure = result { self.disposal = nil }
             completion(
                 result.mapError {
                     APIFailure(

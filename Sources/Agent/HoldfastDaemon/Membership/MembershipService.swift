@@ -297,11 +297,11 @@ final class MembershipService {
     ) {
         self.node.request(request) { response in
             switch response {
-            case .membership(let outcome) where outcome.isSuccess: completion(.success(outcome))
-            default:
-                completion(
-                    .failure(self.failure(response, summary, creating: request.newClusterName)))
+            case .membership(.refused), .membership(.unknown), .membership(.noQuorum): break
+            case .membership(let outcome): return completion(.success(outcome))
+            default: break
             }
+            completion(.failure(self.failure(response, summary, creating: request.newClusterName)))
         }
     }
 
@@ -321,7 +321,7 @@ final class MembershipService {
                 summary,
                 why: "no quorum confirmed the change in time, but it may still take effect",
                 checkWith: "holdfast hosts")
-        default: return self.context.failure(summary, response)
+        default: return self.context.failure(summary, response, checkWith: "holdfast hosts")
         }
     }
 

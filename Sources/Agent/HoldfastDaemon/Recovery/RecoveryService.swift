@@ -156,7 +156,7 @@ final class RecoveryService {
                         let verb = survivors.count == 1 ? "rejoins" : "rejoin"
                         summary += ". \(Self.list(survivors)) \(verb) automatically"
                     }
-                    if self.cache.hostRecords[self.node.host]?.isMember == false {
+                    if self.cache.health.knowsOwnRemoval {
                         summary +=
                             ". This host was removed earlier and runs no jobs. Add a "
                             + "host with 'holdfast invite'"

@@ -7,16 +7,6 @@ package struct Diagnostic: Hashable, Comparable, Sendable, CustomStringConvertib
     /// A suggested correction, shown as "did you mean …?".
     package var suggestion: String?
 
-    package init(
-        file: String, line: Int, column: Int, message: String, suggestion: String? = nil
-    ) {
-        self.file = file
-        self.line = line
-        self.column = column
-        self.message = message
-        self.suggestion = suggestion
-    }
-
     package static func < (left: Self, right: Self) -> Bool {
         (left.file, left.line, left.column, left.message)
             < (right.file, right.line, right.column, right.message)

@@ -9,12 +9,6 @@ package struct InvalidConfigFileError: UserFacingError, Equatable {
     package var errors: [Diagnostic]
     package var exitStatus: ExitStatusCode
 
-    package init(file: String, errors: [Diagnostic], exitStatus: ExitStatusCode) {
-        self.file = file
-        self.errors = errors
-        self.exitStatus = exitStatus
-    }
-
     package var summary: String { "cannot use \(self.file)" }
     package var why: String {
         self.errors.count == 1

@@ -1,4 +1,4 @@
-package import HoldfastAPI
+internal import HoldfastAPI
 
 /// Backup, restore and recovery from the permanent loss of a quorum.
 extension HoldfastClient {
@@ -50,64 +50,5 @@ extension HoldfastClient {
         _ code: HoldfastError.Code, _ cause: String, hint: String
     ) -> HoldfastError {
         HoldfastError(code, message: "cannot create a backup", cause: cause, hint: hint)
-    }
-
-    /// Uploads the part of a backup file that starts at the byte `offset`.
-    ///
-    /// Upload the parts in order, each of at most 1 MiB. Then call ``restoreCluster(_:above:)``.
-    ///
-    /// - Throws: ``HoldfastError/Code/conflict`` if the local host belongs to a cluster;
-    ///   ``HoldfastError/Code/invalidRequest`` if the backup is invalid.
-    @discardableResult
-    package func uploadBackup(_ bytes: [UInt8], at offset: Int) async throws(HoldfastError)
-        -> RestoreProgressDocument
-    {
-        try await self.call(EndpointRequest(.uploadBackup, bytes: bytes).with(.offset, offset))
-    }
-
-    /// Creates a cluster on the local host from the uploaded backup.
-    ///
-    /// `token` is the highest fencing token ever issued. Pass it if tokens that are derived from
-    /// the host's clock could be lower.
-    ///
-    /// - Throws: ``HoldfastError/Code/conflict`` if the local host belongs to a cluster;
-    ///   ``HoldfastError/Code/invalidRequest`` if the upload is incomplete.
-    @discardableResult
-    package func restoreCluster(_ name: String, above token: FencingToken? = nil)
-        async throws(HoldfastError) -> MembershipDocument
-    {
-        try await self.call(
-            EndpointRequest(.restore).with(.newClusterName, name).with(
-                .highestToken, text: token?.description))
-    }
-
-    /// Describes what ``recover(without:cluster:above:)`` would lose, and changes nothing.
-    ///
-    /// - Throws: ``HoldfastError/Code/busy`` if one of `hosts` still responds;
-    ///   ``HoldfastError/Code/conflict`` if no recovery is needed or possible.
-    package func previewRecovery(without hosts: [String], above token: FencingToken? = nil)
-        async throws(HoldfastError) -> RecoveryPreviewDocument
-    {
-        try await self.call(
-            EndpointRequest(.previewRecovery).with(.lostHosts, text: hosts.joined(separator: ","))
-                .with(.highestToken, text: token?.description))
-    }
-
-    /// Recovers the cluster after a majority of its voters is permanently lost.
-    ///
-    /// **Never reconnect the lost hosts with their old data, because jobs could run twice.** Pass
-    /// the cluster's name as confirmation. `token` is as in ``restoreCluster(_:above:)``.
-    ///
-    /// - Throws: ``HoldfastError/Code/busy`` if one of `hosts` still responds;
-    ///   ``HoldfastError/Code/conflict`` if no recovery is needed or possible, or the name is
-    ///   wrong.
-    @discardableResult
-    package func recover(without hosts: [String], cluster: String, above token: FencingToken? = nil)
-        async throws(HoldfastError) -> MembershipDocument
-    {
-        try await self.call(
-            EndpointRequest(.recover).with(.lostHosts, text: hosts.joined(separator: ",")).with(
-                .confirmedClusterName, cluster
-            ).with(.highestToken, text: token?.description))
     }
 }

@@ -71,14 +71,6 @@ extension HoldfastClient {
         try await self.call(EndpointRequest(.listRuns, key).with(.stale, stale))
     }
 
-    /// Lists the current and the earlier revisions of a job, newest first.
-    ///
-    /// - Throws: ``HoldfastError/Code/notFound`` if the job does not exist and has no revisions;
-    ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
-    package func revisions(of key: String) async throws(HoldfastError) -> JobRevisionList {
-        try await self.call(EndpointRequest(.listRevisions, key))
-    }
-
     /// Returns the process of a key once it is ready, and starts it from `job` if there is none.
     ///
     /// Any number of callers on any hosts get the same process. One that exists keeps its own definition, and so
@@ -151,27 +143,6 @@ extension HoldfastClient {
         try await self.performJobAction(.restartJob, key, wait)
     }
 
-    /// Stops a service and starts it on another host.
-    ///
-    /// The wait also ends if the new run fails. The status then has that run as its last one.
-    ///
-    /// - Parameters:
-    ///   - key: The key of the job.
-    ///   - host: The name of the new host. `nil` selects the best other host.
-    ///   - wait: How long to wait for the new run to be ready, up to one hour. `nil` does not wait.
-    /// - Returns: The status of the job when the wait ends.
-    /// - Throws: ``HoldfastError/Code/notFound`` if the job does not exist;
-    ///   ``HoldfastError/Code/conflict`` if it cannot move, or the host cannot take it;
-    ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
-    @discardableResult
-    package func move(
-        _ key: String, to host: String? = nil, wait: Duration? = .seconds(30)
-    ) async throws(HoldfastError) -> KeyDocument {
-        try await self.call(
-            EndpointRequest(.moveJob, key).with(.destination, text: host)
-                .with(.wait, wait?.clampedTimeout))
-    }
-
     /// Reloads a running job with the signal or the command in its `reload` field.
     ///
     /// The request is never delivered twice.
@@ -225,15 +196,6 @@ extension HoldfastClient {
     @discardableResult
     public func deleteJob(_ key: String) async throws(HoldfastError) -> KeyDocument {
         try await self.call(EndpointRequest(.deleteJob, key))
-    }
-
-    /// Stops several jobs and deletes their definitions.
-    ///
-    /// The result lists the keys that do not exist and the deletions that failed.
-    ///
-    /// - Throws: ``HoldfastError/Code/invalidRequest`` if a key is invalid or repeated.
-    package func deleteJobs(_ keys: [String]) async throws(HoldfastError) -> BulkJobDeletionResult {
-        try await self.call(EndpointRequest(.deleteJobs, body: BulkJobDeletionRequest(keys: keys)))
     }
 
     private func performJobAction(

@@ -69,33 +69,4 @@ extension HoldfastClient {
         }
         return try await HeldLockMonitor(grant: grant).run(body)
     }
-
-    /// Kills the processes that hold a lock with the fencing token `token`, on any host.
-    ///
-    /// The call waits up to `wait` for them to exit. The result lists the holders that remain.
-    ///
-    /// - Throws: ``HoldfastError/Code/notFound`` if the lock does not exist;
-    ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
-    @discardableResult
-    package func breakLock(_ key: String, token: FencingToken, wait: Duration? = nil)
-        async throws(HoldfastError) -> KeyDocument
-    {
-        try await self.call(
-            EndpointRequest(.breakLock, key).with(.holderToken, token.rawValue).with(
-                .wait, wait?.clampedTimeout))
-    }
-
-    /// Rejects all requests that wait for a lock, on every host.
-    ///
-    /// The call waits up to `wait` for the queue to empty. The result lists the waiters that
-    /// remain.
-    ///
-    /// - Throws: ``HoldfastError/Code/notFound`` if the lock does not exist;
-    ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
-    @discardableResult
-    package func clearLockQueue(_ key: String, wait: Duration? = nil) async throws(HoldfastError)
-        -> KeyDocument
-    {
-        try await self.call(EndpointRequest(.clearLockQueue, key).with(.wait, wait?.clampedTimeout))
-    }
 }

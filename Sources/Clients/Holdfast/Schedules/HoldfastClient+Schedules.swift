@@ -2,25 +2,6 @@ public import HoldfastAPI
 
 /// Operations on scheduled jobs, whose scheduled times are called ticks.
 extension HoldfastClient {
-    /// Lists the scheduled jobs, sorted by the time of their next run.
-    ///
-    /// - Throws: ``HoldfastError/Code/unreachable`` if no agent is running.
-    package func timers() async throws(HoldfastError) -> ScheduledJobList {
-        try await self.call(EndpointRequest(.listTimers))
-    }
-
-    /// Lists the next ticks of a scheduled job.
-    ///
-    /// `count` is from 1 to 1000.
-    ///
-    /// - Throws: ``HoldfastError/Code/notFound`` if the job does not exist;
-    ///   ``HoldfastError/Code/conflict`` if it has no schedule.
-    package func nextTicks(of key: String, count: Int = 10) async throws(HoldfastError)
-        -> UpcomingTickList
-    {
-        try await self.call(EndpointRequest(.nextTicks, key).with(.tickCount, count))
-    }
-
     /// Returns the outcome of one tick.
     ///
     /// `time` is in RFC 3339 format, or a local time such as `02:30` in the job's time zone.
@@ -42,19 +23,6 @@ extension HoldfastClient {
     ///   if there is no quorum.
     public func tickHistory(of key: String) async throws(HoldfastError) -> TickHistory {
         try await self.call(EndpointRequest(.tickHistory, key))
-    }
-
-    /// Verifies that every retained tick of every scheduled job has exactly one outcome.
-    ///
-    /// `since` excludes earlier ticks. It is a time in RFC 3339 format, or a duration such as
-    /// `24h`.
-    ///
-    /// - Throws: ``HoldfastError/Code/invalidRequest`` if `since` is invalid;
-    ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
-    package func auditSchedules(since: String? = nil) async throws(HoldfastError)
-        -> ScheduleAuditDocument
-    {
-        try await self.call(EndpointRequest(.auditSchedules).with(.auditSince, since))
     }
 
     /// Runs a scheduled job once, outside its schedule.
@@ -93,19 +61,5 @@ extension HoldfastClient {
     @discardableResult
     public func resumeSchedule(_ key: String) async throws(HoldfastError) -> ScheduledJobDocument {
         try await self.call(EndpointRequest(.resumeSchedule, key))
-    }
-
-    /// Acknowledges a tick that was lost with its host, so that the schedule continues.
-    ///
-    /// If `runAgain` is set, the tick runs again.
-    ///
-    /// - Throws: ``HoldfastError/Code/notFound`` if the job does not exist;
-    ///   ``HoldfastError/Code/conflict`` if it has no held tick; ``HoldfastError/Code/unavailable``
-    ///   if there is no quorum.
-    @discardableResult
-    package func acknowledgeTick(of key: String, runAgain: Bool = false) async throws(HoldfastError)
-        -> ScheduledJobDocument
-    {
-        try await self.call(EndpointRequest(.acknowledgeTick, key).with(.again, runAgain))
     }
 }

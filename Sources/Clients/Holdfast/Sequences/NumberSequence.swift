@@ -1,4 +1,4 @@
-package import HoldfastAPI
+internal import HoldfastAPI
 internal import HoldfastJSON
 
 /// A named, cluster-wide counter that allocates the lowest unused numbers, starting at 1.
@@ -82,48 +82,6 @@ public struct NumberSequence: Sendable {
         ).number
     }
 
-    /// Creates an agreed sequence that issues the numbers from `start` through `max`.
-    ///
-    /// Both can be from 1 to 10¹⁵. Repeating the call with the same numbers changes nothing.
-    ///
-    /// - Throws: ``HoldfastError/Code/conflict`` if the name is in use with other settings;
-    ///   ``HoldfastError/Code/invalidRequest`` if `max` is below `start`;
-    ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
-    @discardableResult
-    package func create(start: UInt64 = 1, max: UInt64? = nil) async throws(HoldfastError)
-        -> IDSequenceDocument
-    {
-        try await self.client.call(
-            EndpointRequest(.createSequence, self.name).with(.firstNumber, text: String(start))
-                .with(.maximumNumber, text: max.map { String($0) }))
-    }
-
-    /// Deletes an agreed sequence, and returns its last state.
-    ///
-    /// A later use of the name starts a new sequence, which issues the same numbers again.
-    ///
-    /// - Throws: ``HoldfastError/Code/notFound`` if the sequence does not exist;
-    ///   ``HoldfastError/Code/conflict`` if it is not agreed, is held, or is used by a job;
-    ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
-    @discardableResult
-    package func delete() async throws(HoldfastError) -> IDSequenceDocument {
-        try await self.client.call(EndpointRequest(.deleteSequence, self.name))
-    }
-
-    /// Resumes an agreed sequence that a recovery has put on hold.
-    ///
-    /// `number` is the highest number in use. The result has the highest number that counts as
-    /// issued.
-    ///
-    /// - Throws: ``HoldfastError/Code/conflict`` if the sequence is not agreed;
-    ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
-    @discardableResult
-    package func resume(after number: UInt64) async throws(HoldfastError) -> SequenceNumberDocument
-    {
-        try await self.client.call(
-            EndpointRequest(.resumeSequence, self.name).with(.highestInUse, text: String(number)))
-    }
-
     /// The renumberings of the local host's numbers, in order, starting with the first
     /// unacknowledged one.
     ///
@@ -156,14 +114,5 @@ extension HoldfastClient {
     /// - Returns: The handle. Creating it does not contact the agent.
     public func sequence(_ name: String, agreed: Bool? = nil) -> NumberSequence {
         NumberSequence(name: name, isAgreed: agreed, client: self)
-    }
-
-    /// Describes all sequences, or only the sequence `name`, as seen from the local host.
-    ///
-    /// - Throws: ``HoldfastError/Code/notFound`` if no sequence has this name.
-    package func sequences(named name: String? = nil) async throws(HoldfastError) -> IDSequenceList
-    {
-        try await self.call(
-            name.map { EndpointRequest(.getSequence, $0) } ?? EndpointRequest(.listSequences))
     }
 }

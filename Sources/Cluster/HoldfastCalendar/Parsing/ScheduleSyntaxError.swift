@@ -36,13 +36,6 @@ package struct ScheduleLint: Hashable, Sendable {
     package var offset: Int?
     package var reason: String
     package var suggestion: String?
-
-    package init(kind: Kind, offset: Int?, reason: String, suggestion: String? = nil) {
-        self.kind = kind
-        self.offset = offset
-        self.reason = reason
-        self.suggestion = suggestion
-    }
 }
 
 /// The result of parsing a cron or calendar expression: the pattern and any warnings.

@@ -33,15 +33,7 @@ package struct CalendarDayRule: Hashable, Sendable {
 
     package var ofMonth: [DayOfMonth]
     package var ofWeek: [DayOfWeek]
-    package var combination: Combination
-
-    package init(
-        ofMonth: [DayOfMonth], ofWeek: [DayOfWeek], combination: Combination = .both
-    ) {
-        self.ofMonth = ofMonth
-        self.ofWeek = ofWeek
-        self.combination = combination
-    }
+    package var combination = Combination.both
 
     package func contains(_ date: CivilDate) -> Bool {
         self.matches(date.day, MonthLayout(month: date.month, year: date.year))

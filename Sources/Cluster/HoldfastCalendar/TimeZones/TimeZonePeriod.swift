@@ -9,12 +9,6 @@ package struct TimeZonePeriod: Hashable, Sendable {
     /// The offset, in seconds east of UTC.
     package var offsetSeconds: Int
 
-    package init(start: Int64, end: Int64, offsetSeconds: Int) {
-        self.start = start
-        self.end = end
-        self.offsetSeconds = offsetSeconds
-    }
-
     package func local(at second: Int64) -> LocalTime {
         LocalTime(seconds: second + Int64(self.offsetSeconds))
     }

@@ -52,13 +52,6 @@ package enum MembershipOutcome: Equatable, Sendable {
     case refused(MembershipRefusal)
     case unknown
     case noQuorum
-
-    package var isSuccess: Bool {
-        switch self {
-        case .done, .admitted, .restored, .moves: true
-        case .refused, .unknown, .noQuorum: false
-        }
-    }
 }
 
 /// The reason why a membership, voter, recovery or rebalance request was rejected.

@@ -12,13 +12,6 @@ package struct RecoverySource: Hashable, Sendable {
     ///
     /// It must be a member, and its disk must not have lost writes.
     package var canRecover: Bool
-
-    package init(host: HostName, mark: ReplicaFreshnessMark, isVoter: Bool, canRecover: Bool) {
-        self.host = host
-        self.mark = mark
-        self.isVoter = isVoter
-        self.canRecover = canRecover
-    }
 }
 
 /// Decides which host may recover the cluster, and collects the survivors' rows (R1, R11, R12).

@@ -15,7 +15,7 @@ extension HoldfastClient {
 
     /// Runs a call of the library on the current thread, and returns its result.
     ///
-    ///     let list = try client.wait { try await $0.hosts() }
+    ///     let list = try client.wait { try await $0.queues() }
     ///
     /// If the outcome of a change is unknown, the error tells the user to check it with `command`,
     /// or by default with the endpoint's command. On a terminal, a slow response is explained.

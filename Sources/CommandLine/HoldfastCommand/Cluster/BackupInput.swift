@@ -54,11 +54,11 @@ final class BackupInput {
         -> MembershipDocument
     {
         try self.forEachChunk { bytes, offset in
-            _ = try client.wait { try await $0.uploadBackup(bytes, at: offset) }
+            try client.send(EndpointRequest(.uploadBackup, bytes: bytes).with(.offset, offset))
         }
-        return try client.wait {
-            try await $0.restoreCluster(name, above: above.map(FencingToken.init))
-        }
+        return try client.send(
+            EndpointRequest(.restore).with(.newClusterName, name).with(
+                .highestToken, text: above?.description))
     }
 
     private func forEachChunk(_ body: ([UInt8], _ offset: Int) throws -> Void) throws {

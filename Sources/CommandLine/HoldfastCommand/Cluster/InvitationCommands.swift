@@ -86,17 +86,16 @@ struct InviteCommand: ParsableCommand {
 
     func run() throws {
         guard !self.revoke else {
-            let document = try self.connection.client().wait { try await $0.revokeInvitations() }
+            let document = try self.connection.client().send(.revokeInvitations)
             return self.json ? try Output.json(document) : Output.line(document.summary)
         }
         guard !self.new else {
             var random = SystemRandomNumberGenerator()
             return Output.line(Invitation(using: &random).text)
         }
-        let document = try self.connection.client().wait {
-            try await $0.invite(
-                uses: self.uses, for: self.duration, host: self.host, replacing: self.inPlaceOf)
-        }
+        let document = try self.connection.client().send(
+            EndpointRequest(.invite).with(.uses, self.uses).with(.validity, self.duration)
+                .with(.invitedHost, text: self.host).with(.replacedHost, text: self.inPlaceOf))
         guard !self.json else { return try Output.json(document) }
         Output.line(document.invitation)
         for warning in document.warnings ?? [] {
@@ -208,11 +207,11 @@ struct JoinCommand: ParsableCommand {
         var lastError = ""
         while true {
             do {
-                let document = try client.wait {
-                    try await $0.join(
-                        invitation, at: self.via, replacing: self.inPlaceOf, asWitness: self.witness
+                let document = try client.send(
+                    EndpointRequest(.join).with(.invitation, text: invitation).with(
+                        .memberAddress, text: self.via
                     )
-                }
+                    .with(.replacedHost, text: self.inPlaceOf).with(.witness, self.witness))
                 return try self.options.show(document)
             } catch let failure as APIFailure
                 where self.wait && failure.exitStatus != .configuration
@@ -254,7 +253,8 @@ struct ReachCommand: ParsableCommand {
 
     func run() throws {
         try self.options.show(
-            self.options.connection.client().wait { try await $0.join(at: self.address) })
+            self.options.connection.client().send(
+                EndpointRequest(.join).with(.memberAddress, text: self.address)))
     }
 }
 
@@ -285,6 +285,6 @@ struct RekeyCommand: ParsableCommand {
     @OptionGroup var options: MembershipOptions
 
     func run() throws {
-        try self.options.show(self.options.connection.client().wait { try await $0.rotateKey() })
+        try self.options.show(self.options.connection.client().send(.rotateKey))
     }
 }

@@ -153,14 +153,13 @@ struct InitCommand: ParsableCommand {
         } else {
             document =
                 try backup?.restore(self.name, above: self.above, client)
-                ?? client.wait { try await $0.createCluster(self.name) }
+                ?? client.send(EndpointRequest(.createCluster).with(.newClusterName, self.name))
         }
         // A repeated command must not renew the invitation after other hosts have joined.
         if let invitation, document.hosts.count <= 1 {
-            _ = try client.wait {
-                try await $0.invite(
-                    uses: self.uses, for: .seconds(86_400), accepting: invitation.text)
-            }
+            try client.send(
+                EndpointRequest(.invite).with(.uses, self.uses).with(.validity, .seconds(86_400))
+                    .with(.pregeneratedInvitation, text: invitation.text))
             document.summary += ". It accepts the invitation for 24 hours"
         } else if invitation != nil {
             document.warning =
@@ -209,7 +208,7 @@ struct LeaveCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.options.connection.client()
-        let document = try client.wait { try await $0.leave(destroying: self.destroy) }
+        let document = try client.send(EndpointRequest(.leave).with(.destroy, self.destroy))
         // The agent restarts after it leaves. Wait for it, so that the user's next command can
         // connect.
         for _ in 0..<100 {
@@ -250,7 +249,7 @@ struct RemoveCommand: ParsableCommand {
 
     func run() throws {
         try self.options.show(
-            self.options.connection.client().wait { try await $0.removeHost(self.host) })
+            self.options.connection.client().send(EndpointRequest(.removeHost, self.host)))
     }
 }
 
@@ -313,13 +312,15 @@ struct VotersCommand: ParsableCommand {
     func run() throws {
         let client = try self.options.connection.client()
         var document = try self.count.map { count in
-            try client.wait { try await $0.setVoterCount(count) }
+            try client.send(EndpointRequest(.setVoterCount).with(.voterCount, count))
         }
         if self.replaceAfter != nil {
             let delay = try self.replacementDelay()
-            document = try client.wait { try await $0.setVoterReplacementDelay(delay) }
+            document = try client.send(
+                EndpointRequest(.setVoterReplacement).with(.replacementDelay, delay).with(
+                    .neverReplace, delay == nil))
         }
-        try self.options.show(document ?? client.wait { try await $0.voters() })
+        try self.options.show(document ?? client.send(.listVoters))
     }
 }
 
@@ -381,8 +382,9 @@ struct DrainCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.options.connection.client()
-        let host = try self.named ?? client.wait { try await $0.status() }.host
-        try self.options.show(client.wait { try await $0.drain(host, for: self.duration) })
+        let host = try self.named ?? client.send(.status).host
+        try self.options.show(
+            client.send(EndpointRequest(.drainHost, host).with(.drainDuration, self.duration)))
         try DrainWatcher(hosts: [host], client: client).wait()
         if self.timeout != nil, !self.options.json { Output.line("\(host) is empty") }
     }
@@ -420,7 +422,7 @@ struct BalanceCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.connection.client()
-        let document = try client.wait { try await $0.balance(dryRun: self.dryRun) }
+        let document = try client.send(self.dryRun ? .previewBalance : .balance)
         if self.json {
             try Output.json(document)
         } else if document.moves.isEmpty {
@@ -451,7 +453,7 @@ struct BalanceCommand: ParsableCommand {
     private static func waitForEnd(_ client: HoldfastClient) throws(APIFailure) {
         while true {
             do throws(APIFailure) {
-                _ = try client.wait { try await $0.balance(dryRun: true) }
+                try client.send(.previewBalance)
                 return
             } catch {
                 guard error.exitStatus == .temporary else { throw error }
@@ -518,13 +520,13 @@ struct UndrainCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.options.connection.client()
-        let host = try self.named ?? client.wait { try await $0.status() }.host
-        let others = try client.wait { try await $0.hosts() }.hosts.filter {
+        let host = try self.named ?? client.send(.status).host
+        let others = try client.send(.listHosts).hosts.filter {
             $0.isDrained == true && $0.host != host
         }
         var watcher = DrainWatcher(hosts: Set(others.map(\.host)), client: client)
         try watcher.ignoreEarlierFailures()
-        try self.options.show(client.wait { try await $0.undrain(host) })
+        try self.options.show(client.send(EndpointRequest(.undrainHost, host)))
         try watcher.wait()
     }
 }

@@ -73,16 +73,17 @@ struct RecoverCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.options.connection.client()
-        let loss = try client.wait {
-            try await $0.previewRecovery(
-                without: self.hosts, above: self.above.map(FencingToken.init))
-        }
+        let loss = try client.send(
+            EndpointRequest(.previewRecovery).with(
+                .lostHosts, text: self.hosts.joined(separator: ",")
+            )
+            .with(.highestToken, text: self.above?.description))
         self.options.printMessage(Self.describe(loss))
         let name = try self.name ?? self.promptForClusterName()
-        let result = try client.wait {
-            try await $0.recover(
-                without: self.hosts, cluster: name, above: self.above.map(FencingToken.init))
-        }
+        let result = try client.send(
+            EndpointRequest(.recover).with(.lostHosts, text: self.hosts.joined(separator: ","))
+                .with(.confirmedClusterName, name).with(
+                    .highestToken, text: self.above?.description))
         if let holds = result.holds, holds != loss.holds {
             let heading = "Other hosts had newer data. This list replaces the one above."
             self.options.printMessage(

@@ -14,7 +14,7 @@ extension CompletionKind {
     static var keys: Self { .keys { _ in [] } }
 
     static var keysOrHosts: Self {
-        .keys { client in try client.wait { try await $0.hosts() }.hosts.map(\.host) }
+        .keys { client in try client.send(.listHosts).hosts.map(\.host) }
     }
 
     static var keysOrSignals: Self { .keys { _ in SignalName.names } }
@@ -41,7 +41,7 @@ extension CompletionKind {
     }
 
     static var hosts: Self {
-        .fromAgent { client, _ in try client.wait { try await $0.hosts() }.hosts.map(\.host) }
+        .fromAgent { client, _ in try client.send(.listHosts).hosts.map(\.host) }
     }
 
     /// Returns a completion that gets its candidates from the agent.

@@ -148,7 +148,10 @@ struct DeleteCommand: ParsableCommand {
                 let batch = Array(remaining.prefix(Self.batchSize))
                 remaining = remaining.dropFirst(batch.count)
                 do throws(APIFailure) {
-                    result.add(try client.wait { try await $0.deleteJobs(batch) })
+                    result.add(
+                        try client.send(
+                            EndpointRequest(.deleteJobs, body: BulkJobDeletionRequest(keys: batch)))
+                    )
                 } catch {
                     guard result != BulkJobDeletionResult() else { throw error }
                     result.failures += batch.map { .init(key: $0, error: error.document) }

@@ -21,7 +21,7 @@ extension HoldfastClient {
     ///
     /// - Throws: `CommandFailure` if the job has no revisions, or `APIFailure` if the read fails.
     func revisionList(of key: String) throws -> JobRevisionList {
-        let list = try self.wait { try await $0.revisions(of: key) }
+        let list = try self.send(EndpointRequest(.listRevisions, key))
         guard list.revisions.isEmpty else { return list }
         throw CommandFailure(
             summary: "'\(key)' has no revisions",

@@ -19,7 +19,7 @@ extension JobsFile {
     func overlapNotes(_ client: HoldfastClient) throws -> [Diagnostic] {
         guard self.jobs.contains(where: { $0.spec.schedule != nil }) else { return [] }
         var typicalDurations: [Key: Duration] = [:]
-        let list = try client.wait { try await $0.timers() }
+        let list = try client.send(.listTimers)
         for timer in list.timers {
             guard let seconds = timer.typicalDurationSeconds, let key = try? Key(timer.key) else {
                 continue

@@ -76,7 +76,8 @@ final class DevBootstrap: Sendable {
                         usleep(Self.pollIntervalMicroseconds)
                         continue
                     }
-                    _ = try first.client.wait { try await $0.createCluster(Self.clusterName) }
+                    try first.client.send(
+                        EndpointRequest(.createCluster).with(.newClusterName, Self.clusterName))
                     return first
                 } catch {
                     self.record(obstacle: "\(error.summary): \(error.why)")
@@ -96,8 +97,9 @@ final class DevBootstrap: Sendable {
             case true?: return
             case false?:
                 do {
-                    let invitation = try member.client.wait { try await $0.invite() }
-                    let document = try host.client.wait { try await $0.join(invitation.invitation) }
+                    let invitation = try member.client.send(.invite)
+                    let document = try host.client.send(
+                        EndpointRequest(.join).with(.invitation, text: invitation.invitation))
                     return self.report(host.name, document.summary)
                 } catch {
                     self.record(obstacle: "\(host.name): \(error.summary): \(error.why)")
@@ -113,7 +115,7 @@ final class DevBootstrap: Sendable {
 
     /// Returns whether a host belongs to a cluster, or `nil` if its agent or its guard is not ready.
     private func isMember(_ host: Host) -> Bool? {
-        let status = try? host.client.wait { try await $0.status() }
+        let status = try? host.client.send(.status)
         if let status, status.containment != "no guard" { return status.clusterID != nil }
         self.record(
             obstacle: "the \(status == nil ? "agent" : "guard") of \(host.name) does not respond")

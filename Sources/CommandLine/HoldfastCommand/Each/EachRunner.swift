@@ -268,7 +268,8 @@ final class EachRunner: Sendable {
     private func key(of slot: Slot) -> String { "\(self.name)/\(slot.host)/\(slot.index)" }
 
     private func refreshHosts() {
-        guard let list = try? self.client.run({ try await $0.hosts() }) else { return }
+        guard let list = try? self.client.run({ try await $0.call(EndpointRequest(.listHosts)) })
+        else { return }
         let hosts = self.command.eligibleHosts(list)
         if !hosts.isEmpty { self.state.update { $0.hosts = hosts } }
     }

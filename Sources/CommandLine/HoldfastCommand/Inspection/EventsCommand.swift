@@ -70,11 +70,10 @@ struct EventsCommand: ParsableCommand {
         let maxCount = self.count ?? (self.follow && self.since == nil ? 10 : .max)
         let client = try self.connection.client()
         func readPage(_ count: Int, before index: UInt64? = nil) throws -> EventList {
-            try client.wait {
-                try await $0.eventHistory(
-                    of: self.key?.text, from: time, before: index, count: count,
-                    auditOnly: self.audit)
-            }
+            try client.send(
+                EndpointRequest(.listEvents).with(.eventKey, self.key).with(.eventsFrom, text: time)
+                    .with(.beforeIndex, index).with(.eventCount, count).with(.auditOnly, self.audit)
+            )
         }
         var pageSize = min(APILimits().maxEventsPerResponse, maxCount)
         var list = try readPage(pageSize)

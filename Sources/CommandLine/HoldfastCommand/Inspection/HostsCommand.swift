@@ -27,7 +27,7 @@ struct HostsCommand: ParsableCommand {
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
-        let list = try self.connection.client().wait { try await $0.hosts() }
+        let list = try self.connection.client().send(.listHosts)
         guard !self.json else { return try Output.json(list) }
         for line in Self.table(list).lines(.standardOutput) { Output.line(line) }
         if let warning = list.warning {

@@ -64,6 +64,10 @@ struct ShowCommand: ParsableCommand {
     @OptionGroup var environment: ShowEnvOption
     @OptionGroup var connection: ConnectionOptions
 
+    private var eventRequest: EndpointRequest<EventList> {
+        EndpointRequest(.listEvents).with(.eventKey, self.key).with(.eventCount, Self.eventCount)
+    }
+
     func run() throws {
         let client = try self.connection.client()
         let document = try client.wait { try await $0.describe(self.key.text) }
@@ -116,9 +120,7 @@ struct ShowCommand: ParsableCommand {
             title("Runs")
             for line in history.lines(last: Self.runCount, style) { Output.line(line) }
         }
-        let list = try? client.wait {
-            try await $0.eventHistory(of: self.key.text, count: Self.eventCount)
-        }
+        let list = try? client.send(self.eventRequest)
         let events = list?.events ?? []
         if !events.isEmpty { title("Events") }
         for event in events { Output.line(EventsCommand.line(event, history.formatter, style)) }
@@ -143,7 +145,7 @@ struct ShowCommand: ParsableCommand {
         -> [UpcomingTickList.Tick]
     {
         guard document.timeZone != nil else { return [] }
-        let list = try? client.wait { try await $0.nextTicks(of: self.key.text, count: 3) }
+        let list = try? client.send(EndpointRequest(.nextTicks, self.key.text).with(.tickCount, 3))
         return list?.ticks ?? []
     }
 
@@ -160,9 +162,7 @@ struct ShowCommand: ParsableCommand {
         report.runs = try? client.wait { try await $0.runs(of: self.key.text) }.runs
         report.ticks = (try? client.tickHistoryIfScheduled(self.key))?.ticks
         if document.timeZone != nil { report.next = self.nextTicks(of: document, client) }
-        report.events = try? client.wait {
-            try await $0.eventHistory(of: self.key.text, count: Self.eventCount)
-        }.events
+        report.events = try? client.send(self.eventRequest).events
         guard document.job != nil, document.tasks == nil, !document.isTemplate else {
             return report
         }

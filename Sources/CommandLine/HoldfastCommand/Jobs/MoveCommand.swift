@@ -63,8 +63,7 @@ struct MoveCommand: ParsableCommand {
     /// Returns the last argument if it is not the only one, unless it selects a job and is no host.
     private func destination(_ client: HoldfastClient) throws -> String? {
         guard self.words.count > 1, let last = self.words.last else { return nil }
-        if try client.wait(for: { try await $0.hosts() }).hosts.contains(where: { $0.host == last })
-        {
+        if try client.send(.listHosts).hosts.contains(where: { $0.host == last }) {
             return last
         }
         return try client.jobs(matching: KeyPattern(last)).isEmpty ? last : nil

@@ -28,9 +28,10 @@ struct LockBreaker {
         while all, !lock.waiters.isEmpty {
             let timeLeft = deadline - ContinuousClock.now
             guard timeLeft > .zero else { throw self.waitersRemainError(lock.waiters[0]) }
-            let cleared = try self.client.wait(checkWith: "holdfast whereis \(shell: self.key)") {
-                try await $0.clearLockQueue(self.key.text, wait: min(timeLeft, Self.attemptTimeout))
-            }
+            let cleared = try self.client.send(
+                EndpointRequest(.clearLockQueue, self.key.text).with(
+                    .wait, min(timeLeft, Self.attemptTimeout)),
+                checkWith: "holdfast whereis \(shell: self.key)")
             guard let remaining = cleared.lock else { return }
             lock = remaining
         }
@@ -43,11 +44,10 @@ struct LockBreaker {
         guard let token = holder.token else { return }
         while true {
             let timeLeft = max(.zero, deadline - ContinuousClock.now)
-            let document = try self.client.wait(checkWith: "holdfast whereis \(shell: self.key)") {
-                try await $0.breakLock(
-                    self.key.text, token: FencingToken(rawValue: token),
-                    wait: min(timeLeft, Self.attemptTimeout))
-            }
+            let document = try self.client.send(
+                EndpointRequest(.breakLock, self.key.text).with(.holderToken, token)
+                    .with(.wait, min(timeLeft, Self.attemptTimeout)),
+                checkWith: "holdfast whereis \(shell: self.key)")
             if document.lock?.holders.contains(where: { $0.token == token }) != true { break }
             guard timeLeft > .zero else { throw self.stillHeldError(holder) }
         }

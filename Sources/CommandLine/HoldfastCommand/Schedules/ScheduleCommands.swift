@@ -215,9 +215,8 @@ struct AcknowledgeCommand: ParsableCommand {
     }
 
     private func acknowledge(_ key: Key, _ client: HoldfastClient) throws {
-        let timer = try client.wait {
-            try await $0.acknowledgeTick(of: key.text, runAgain: self.again)
-        }
+        let timer = try client.send(
+            EndpointRequest(.acknowledgeTick, key.text).with(.again, self.again))
         try self.options.show(
             timer,
             self.again

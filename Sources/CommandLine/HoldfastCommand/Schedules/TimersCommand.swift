@@ -54,7 +54,7 @@ struct TimersCommand: ParsableCommand {
 
     func run() throws {
         guard !self.verify else { return try self.verifyHistory() }
-        let list = try self.connection.client().wait { try await $0.timers() }
+        let list = try self.connection.client().send(.listTimers)
         guard !self.json else { return try Output.json(list) }
         guard !list.timers.isEmpty else {
             return Output.error(
@@ -83,7 +83,8 @@ struct TimersCommand: ParsableCommand {
             guard (try? DurationFormat.parse(text)) == nil else { return text }
             return RelativeTimeFormatter.local.parse(text).map(Timestamp.format) ?? text
         }
-        let audit = try self.connection.client().wait { try await $0.auditSchedules(since: since) }
+        let audit = try self.connection.client().send(
+            EndpointRequest(.auditSchedules).with(.auditSince, since))
         if self.json {
             try Output.json(audit)
         } else {
@@ -190,9 +191,8 @@ struct NextCommand: ParsableCommand {
     }
 
     func run() throws {
-        let next = try self.connection.client().wait {
-            try await $0.nextTicks(of: self.key.text, count: self.count)
-        }
+        let next = try self.connection.client().send(
+            EndpointRequest(.nextTicks, self.key.text).with(.tickCount, self.count))
         guard !self.json else { return try Output.json(next) }
         guard !next.ticks.isEmpty else {
             return Output.error("'\(self.key)' has no more scheduled runs")

@@ -45,9 +45,11 @@ struct SeqCreateCommand: ParsableCommand {
     }
 
     func run() throws {
-        let sequence = try self.connection.client().wait {
-            try await $0.sequence(self.name.text).create(start: self.start, max: self.max)
-        }
+        let sequence = try self.connection.client().send(
+            EndpointRequest(.createSequence, self.name.text).with(
+                .firstNumber, text: String(self.start)
+            )
+            .with(.maximumNumber, text: self.max?.description))
         guard !self.json else { return try Output.json(sequence) }
         Output.line(
             "agreed sequence '\(self.name)' starts at \(self.start)"

@@ -33,9 +33,8 @@ struct SeqDeleteCommand: ParsableCommand {
 
     func run() throws {
         if !self.yes { try self.confirm() }
-        let sequence = try self.connection.client().wait {
-            try await $0.sequence(self.name.text).delete()
-        }
+        let sequence = try self.connection.client().send(
+            EndpointRequest(.deleteSequence, self.name.text))
         guard !self.json else { return try Output.json(sequence) }
         Output.line(
             "deleted sequence '\(self.name)', which had issued "

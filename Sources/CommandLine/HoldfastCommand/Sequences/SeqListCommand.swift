@@ -31,9 +31,9 @@ struct SeqListCommand: ParsableCommand {
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
-        let list = try self.connection.client().wait {
-            try await $0.sequences(named: self.name?.text)
-        }
+        let list = try self.connection.client().send(
+            self.name.map { EndpointRequest(.getSequence, $0.text) }
+                ?? EndpointRequest(.listSequences))
         guard !self.json else { return try Output.json(list) }
         guard self.name == nil else {
             for line in list.sequences.flatMap({ Self.lines($0) }) {

@@ -35,11 +35,11 @@ struct SeqResumeCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.connection.client()
-        let last = try client.wait {
-            try await $0.sequence(self.name.text).resume(after: self.above)
-        }
+        let last = try client.send(
+            EndpointRequest(.resumeSequence, self.name.text).with(
+                .highestInUse, text: String(self.above)))
         guard !self.json else { return try Output.json(last) }
-        let list = try? client.wait { try await $0.sequences(named: self.name.text) }
+        let list = try? client.send(EndpointRequest(.getSequence, self.name.text))
         if let maximum = list?.sequences.first?.max, last.number >= maximum {
             return Output.line("\(self.name) has no numbers left")
         }

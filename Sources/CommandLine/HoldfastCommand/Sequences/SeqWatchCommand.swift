@@ -69,7 +69,7 @@ struct SeqWatchCommand: ParsableCommand {
         } catch {
             // An interrupted stream carries no error message, so look for an explanation in the
             // sequence's warning.
-            let list = try? client.wait { try await $0.sequences(named: self.name.text) }
+            let list = try? client.send(EndpointRequest(.getSequence, self.name.text))
             guard let warning = list?.sequences.first?.warning else { throw error }
             throw CommandFailure(
                 summary: "the watch was interrupted", why: warning,

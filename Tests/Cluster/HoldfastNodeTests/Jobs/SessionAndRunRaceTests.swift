@@ -307,9 +307,14 @@ struct SessionAndRunRaceTests {
         #expect(sizes.allSatisfy { $0 <= Limits.peerFrameBytes })
     }
 
-    @Test("S11, M4: An agent halts if its guard enforces the session of another data directory")
-    func haltsOnGuardOfOtherDirectory() throws {
+    @Test(
+        "S11, M22: An agent halts if its guard has runs of another data directory, and retires an empty session",
+        arguments: [true, false])
+    func haltsOnGuardOfOtherDirectory(hasRun: Bool) throws {
         var cluster = try TestCluster.serving()
+        var spec = self.spec
+        spec.placement = Placement(require: [Label(name: "host", value: "a")])
+        if hasRun { try #require(try self.declare(spec, in: &cluster) == self.a) }
         // Replace the disks of all hosts. The guard of a survives and still reports its old
         // session.
         for host in TestCluster.names { cluster.crashAgent(host) }
@@ -327,8 +332,8 @@ struct SessionAndRunRaceTests {
             _ = cluster.submit(.join(grant), at: self.a)
         }
         cluster.run(for: .seconds(3))
-        #expect(cluster.failures == [.foreignGuard(1)])
-        #expect(cluster.hosts[self.a]?.node == nil)
+        #expect(cluster.failures == (hasRun ? [.foreignGuard(1)] : []))
+        #expect(hasRun ? cluster.hosts[self.a]?.node == nil : cluster.isServing(self.a))
         #expect(cluster.isServing(self.b) && cluster.isServing(self.c))
     }
 

@@ -135,7 +135,7 @@ extension EndToEndTests {
                 try MonotonicClock.wait(10, until: "the loss to be noticed") {
                     try !cluster.hosts[0].api.send(.status).quorum.ok
                 }
-                #expect(try await holdfast.status().quorum.ok == false)
+                #expect(try await holdfast.call(EndpointRequest(.status)).quorum.ok == false)
                 let put = await #expect(throws: HoldfastError.self) {
                     try await holdfast.put("k", "w", condition: .always)
                 }
@@ -160,7 +160,7 @@ extension EndToEndTests {
         func jobOperations() async throws {
             try await Cluster.runFormed(waiting: { cluster in
                 let clients = Self.clients(cluster)
-                let events = try await clients[2].events()
+                let events = try await clients[2].stream(EndpointRequest(.followEvents))
                 let job: JobDocument = [
                     "command": ["/bin/sleep", "1000"], "hosts": ["require": ["zone": "z2"]],
                     "stop": ["grace": "100ms"],
