@@ -6,19 +6,9 @@ package struct AgentReexec: Sendable {
     /// The data directory.
     ///
     /// It is `nil` only in tests, which never restart the agent.
-    let directory: String?
+    var directory: String?
     /// Re-executes the process after the pending API response has been sent.
-    let restart: @Sendable () -> Void
-
-    /// Creates a restart action for a data directory.
-    ///
-    /// - Parameters:
-    ///   - directory: The data directory.
-    ///   - restart: Re-executes the process after the pending API response has been sent.
-    package init(directory: String? = nil, _ restart: @escaping @Sendable () -> Void = {}) {
-        self.directory = directory
-        self.restart = restart
-    }
+    var restart: @Sendable () -> Void = {}
 
     var keys: HostKeyStore? { self.directory.map(HostKeyStore.init) }
 

@@ -1,5 +1,4 @@
 import HoldfastHandshake
-internal import HoldfastTrust
 internal import NIOCore
 internal import NIOTLS
 

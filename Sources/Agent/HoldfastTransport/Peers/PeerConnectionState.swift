@@ -1,5 +1,4 @@
 package import HoldfastAddresses
-import HoldfastCore
 
 /// The state of the connections to and from one peer.
 package struct PeerConnectionState: Hashable, Sendable {

@@ -12,7 +12,7 @@ package enum Departure: Hashable, Sendable {
     package enum Step: Sendable {
         case check, drain, stopRuns, releaseSession, revokeInvitations, remove, awaitHandover
         /// The steps that let a host stay after a failure.
-        case resume, undrain
+        case resume, restoreDrain
     }
 
     /// How the agent disposes of its data.

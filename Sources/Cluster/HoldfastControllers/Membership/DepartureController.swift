@@ -18,6 +18,7 @@ struct DepartureController: Controller {
         var outcome = Departure.Outcome.notInCluster
         /// The steps that reverse those done so far.
         var undo: [Departure.Step] = []
+        var earlierDrain: HostRecord.Drain?
         var isPartial = false
         var isWaiting = false
         var response: NodeResponse?
@@ -132,7 +133,7 @@ struct DepartureController: Controller {
             switch (step, response) {
             case (_, .membership(.done)), (_, .entry(_, nil)): true
             // The release kills the runs that are left.
-            case (.stopRuns, _), (.resume, _), (.undrain, _): true
+            case (.stopRuns, _), (.resume, _), (.restoreDrain, _): true
             case (.awaitHandover, _): intent.outcome == .removed
             case (.revokeInvitations, _): isGone
             case (.remove, _) where host == cache.host: isGone || cache.health.knowsOwnRemoval
@@ -146,11 +147,12 @@ struct DepartureController: Controller {
         guard !hasSucceeded else {
             intent.steps.removeFirst()
             intent.isPartial = intent.isPartial || step != .check
-            if step == .remove { intent.undo.removeAll { $0 == .undrain } }
+            if step == .remove { intent.undo.removeAll { $0 == .restoreDrain } }
             if step == .check {
                 // A drain of the operator outlasts a failed command.
                 let isDrained = cache.hostRecords[host]?.isDrained(at: cache.clusterTime(at: now))
-                intent.undo = isDrained == true ? [.resume] : [.resume, .undrain]
+                intent.earlierDrain = isDrained == true ? cache.hostRecords[host]?.drain : nil
+                intent.undo = [.resume, .restoreDrain]
             }
             return
         }
@@ -187,7 +189,7 @@ struct DepartureController: Controller {
         case .remove: return .remove(host)
         case .awaitHandover: return .departure(.awaitHandover(host))
         case .resume: return .departure(.resume)
-        case .undrain: return .drain(host, nil)
+        case .restoreDrain: return .drain(host, intent.earlierDrain)
         }
     }
 

@@ -187,7 +187,8 @@ struct LeaveCommand: ParsableCommand {
             EXIT STATUS:
               0   This host is no longer in a cluster.
               69  There is no quorum, or the agent is unreachable.
-              75  Too few voters would remain.
+              75  Too few voters would remain, the agent has just started, or the
+                  command has not finished. Repeat it.
               77  This is the last host, and --destroy was not given.
 
             EXAMPLES:

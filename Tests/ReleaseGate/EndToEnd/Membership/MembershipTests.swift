@@ -35,7 +35,7 @@ extension EndToEndTests {
                 let guardID = try #require(cluster.hosts[0].guardProcess).processID
                 try cluster.expectCommand(
                     """
-                    kill -STOP \(guardID)
+                    holdfast drain h1 --for 1h; kill -STOP \(guardID)
                     holdfast leave >leave.out 2>&1 & sleep 2
                     holdfast leave --destroy test 2>&1 | grep 'is in progress' &&
                         holdfast remove h2 2>&1 | grep 'is in progress'
@@ -44,6 +44,8 @@ extension EndToEndTests {
                     kill -CONT \(guardID); cat leave.out
                     [[ $refused == 0 && $status == 75 ]]
                     """, prints: "the guard has not confirmed")
+                try cluster.expectCommand(
+                    "holdfast hosts | grep '^h1.*draining.*until' && holdfast undrain h1")
                 try cluster.apply("  web: {shell: sleep 1000, hosts: {require: {host: h1}}}")
                 #expect(try cluster.waitUntilRunning("web").host == "h1")
             }
