@@ -63,7 +63,7 @@ struct ReferenceTests {
             let key = text.contains("[x], cluster_alerts") ? ".cluster" : "x"
             return try reader("{version: 1, jobs: {\(key): ", "}}")(text).map {
                 var spec = $0
-                spec.settleSequenceKind(free: [])
+                spec.settleSequenceKind { _ in false }
                 return spec
             }
         }

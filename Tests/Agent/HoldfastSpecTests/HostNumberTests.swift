@@ -32,12 +32,12 @@ struct HostNumberTests {
     }
 
     @Test(
-        "Without a kind, 'number' is agreed, unless stored jobs use a free sequence",
+        "Without a kind, 'number' is agreed, unless its sequence is free",
         arguments: ["workers", "{of: workers}"])
     func defaultKind(text: String) throws {
         for (free, isAgreed) in [("other", true), ("workers", false)] {
             var job = try parseJob("command: [a]\nnumber: \(text)")
-            job.settleSequenceKind(free: [try IDSequenceName(free)])
+            job.settleSequenceKind { $0.text == free }
             #expect(try job.number == Self.workers(isAgreed: isAgreed))
             #expect(JobsFile.serialize([(try Key("k"), job)]).contains("agreed: \(isAgreed)"))
         }

@@ -11,9 +11,9 @@ extension DeploymentService {
     func register(with router: Router, _ admission: WriteAdmission, policy: HostJobLaunchPolicy) {
         router.handle(.applyJobs) { request in
             let (role, rights) = (request.role, PrivilegeEscalationCheck(for: request, policy))
-            let free = self.node.cache.freeSequencesOfJobs
+            let isFree = self.node.cache.isFreeSequence
             request.decode(inBackground: true) { body in
-                try Self.request(body, as: role, rights, free: free)
+                try Self.request(body, as: role, rights, isFree)
             } then: {
                 self.admit($0, for: request, admission)
             }
@@ -88,14 +88,14 @@ extension DeploymentService {
 
     private static func request(
         _ body: ApplyRequest, as role: JobRole, _ rights: PrivilegeEscalationCheck,
-        free: Set<IDSequenceName>
+        _ isFree: (IDSequenceName) -> Bool
     )
         throws(APIFailure) -> DeploymentRequest
     {
         var specs = try JobService.jobs(in: body)
         for index in specs.indices {
             specs[index].1.role = role
-            specs[index].1.settleSequenceKind(free: free)
+            specs[index].1.settleSequenceKind(isFree: isFree)
         }
         try rights.check(specs)
         var jobs: [DeploymentRequest.Job] = []

@@ -123,11 +123,11 @@ extension JobService {
             let (role, owner, requiresReady) = (
                 request.role, request[.attach], request[.requireReady]
             )
-            let free = self.node.cache.freeSequencesOfJobs
+            let isFree = self.node.cache.isFreeSequence
             request.decode(inBackground: role == .operator) { body in
                 var job = try Self.job(body, of: key, fieldPath: "")
                 job.role = role
-                job.settleSequenceKind(free: free)
+                job.settleSequenceKind(isFree: isFree)
                 if body.fields[JobField.restart.rawValue].map(Self.hasPolicy) != true,
                     job.hasOwnProcess
                 {

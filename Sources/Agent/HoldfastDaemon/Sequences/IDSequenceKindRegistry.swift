@@ -122,6 +122,15 @@ final class IDSequenceKindRegistry {
 }
 
 extension ClusterCache {
+    /// A test of whether a sequence is free or a job uses it so, which also works on another thread.
+    var isFreeSequence: @Sendable (IDSequenceName) -> Bool {
+        let numbers = self.numberedKeys.compactMap { self.keys[$0]?.record.job?.spec.number }
+        return { [entries, used = Set(numbers.filter { !$0.isAgreed }.map(\.sequence))] name in
+            let record = EntryID(sequence: name).flatMap { entries[$0]?.record }
+            return used.contains(name) || record?.sequenceKind == .free
+        }
+    }
+
     /// Returns the chosen kind of a sequence, or `nil` if the cache has no entry for it.
     func kind(ofSequence name: IDSequenceName) -> IDSequenceDocument.Kind? {
         // No free number may be issued under a name that may be agreed.

@@ -66,11 +66,6 @@ package struct ClusterCache: Sendable {
         self.configuration.map { $0.voter(self.host) != nil } ?? true && self.health.isCacheComplete
     }
 
-    /// The sequences from which jobs take free numbers.
-    package var freeSequencesOfJobs: Set<IDSequenceName> {
-        Set(self.numberedKeys.compactMap { self.keys[$0]?.record.job?.spec.freeSequence })
-    }
-
     package var isVoter: Bool { self.configuration?.voter(self.host) != nil }
 
     /// Returns whether this host is the first live voter, which does the cluster-wide work.

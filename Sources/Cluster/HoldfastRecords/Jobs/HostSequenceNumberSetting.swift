@@ -31,14 +31,16 @@ package struct HostSequenceNumberSetting: Hashable, Sendable {
 }
 
 extension JobSpec {
-    /// Makes a `number` without a kind agreed, unless stored jobs use its sequence as a free one.
-    package mutating func settleSequenceKind(free: Set<IDSequenceName>) {
+    /// Makes a `number` without a kind agreed, unless its sequence is already in use as a free one.
+    package mutating func settleSequenceKind(isFree: (IDSequenceName) -> Bool) {
         guard let number = self.number, number.hasDefaultKind else { return }
-        self.number = .init(of: number.sequence, isAgreed: !free.contains(number.sequence))
+        self.number = .init(of: number.sequence, isAgreed: !isFree(number.sequence))
     }
 
-    package var freeSequence: IDSequenceName? {
-        self.number.flatMap { $0.isAgreed ? nil : $0.sequence }
+    /// Gives a `number` without a kind the one that a stored job has for the same sequence.
+    package mutating func settleSequenceKind(like stored: JobSpec?) {
+        guard let old = stored?.number, old.sequence == self.number?.sequence else { return }
+        self.settleSequenceKind { _ in !old.isAgreed }
     }
 }
 

@@ -60,15 +60,11 @@ struct DiffCommand: ParsableCommand {
         let plan = try JobRemovalPlan(inputs, prunes: self.sources.prune, file, among: keys)
         let hosts = file.jobs.allSatisfy(\.spec.placement.isUnrestricted) ? [] : try self.servers()
         var (changed, restarts) = (0, 0)
-        let free = Set(
-            keys.filter { $0.job?.fields[JobField.number.rawValue] != nil }.compactMap {
-                try? $0.job?.spec(of: Key($0.key)).freeSequence
-            })
         for var job in file.jobs {
-            job.spec.settleSequenceKind(free: free)
             let document = current[ByteEqualString(job.key.text)]
             if let document { try JobRedactionNotice.requireUnredacted(document) }
             let old = try document?.job?.storedSpec(of: job.key)
+            job.spec.settleSequenceKind(like: old)
             let difference = JobDifference(
                 from: old, to: job.spec, hidesEnvironment: !self.environment.showEnv)
             if let from = document?.set, let to = inputs.sets[job.file], from != to {

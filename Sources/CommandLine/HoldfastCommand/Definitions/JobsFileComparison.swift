@@ -32,7 +32,8 @@ struct JobsFileComparison {
         }
         // The sets that are these files, as another host or directory has named them.
         var aliases: Set<String> = []
-        for job in file.jobs {
+        for var job in file.jobs {
+            job.spec.settleSequenceKind(like: current[job.key]?.spec)
             guard let (document, spec) = current[job.key], let old = document.set,
                 let new = inputs.sets[job.file]
             else { continue }
@@ -61,7 +62,8 @@ struct JobsFileComparison {
                 !ownSets.contains($0.value.document.set) && $0.value.document.mayRun
             }
         ) { $0.value.spec?.commandInContext }
-        for job in file.jobs {
+        for var job in file.jobs {
+            job.spec.settleSequenceKind(like: current[job.key]?.spec)
             // The instances of one template share a command.
             func isTwin(_ key: Key) -> Bool {
                 job.spec.hasOwnProcess

@@ -190,6 +190,15 @@ final class DeploymentTests {
         try self.run("apply blog/jobs.yaml")
     }
 
+    @Test("A copy of a file is no other file, although its 'number' names no kind")
+    func copyWithNumber() throws {
+        for name in ["first", "second"] {
+            try self.write("\(name)/jobs.yaml", jobs: "{worker: {number: workers}}")
+            try self.run("apply \(name)/jobs.yaml")
+            try self.run("diff \(name)/jobs.yaml")
+        }
+    }
+
     @Test("A list of hosts and 'alert_after' are stored, and an explicit default is kept")
     func newSettings() throws {
         try self.write(

@@ -126,7 +126,7 @@ struct QueueCommandTests {
                 ["job"], #"{"command":["/bin/true"],"number":{"of":"used","agreed":true}}"#)
             try Self.expect("seq delete used --yes", 1, "the job 'job'", on: server)
             // The file of a job with a free number can be applied again.
-            for number in [#"{"of":"s","agreed":false}"#, #""s""#] {
+            for number in [#""s""#, #"{"of":"t","agreed":false}"#, #""t""#] {
                 try server.apply(["old"], #"{"command":["/bin/true"],"number":\#(number)}"#)
                 try Self.expect("get old", 0, "agreed: false", on: server)
             }
