@@ -9,6 +9,7 @@ import json
 import os
 import random
 import re
+import shlex
 import subprocess
 import sys
 import time
@@ -125,6 +126,9 @@ def script_phases():
             script("quiet", f"Tests/Scripts/check-package {deb}", MACHINES),
             script("quiet", f"Tests/Scripts/check-address {deb}", MACHINES),
             script("quiet", f"Tests/Scripts/compare-systemd {deb}", MACHINES),
+            *(script("pool", " && ".join(f"Tests/Scripts/check-upgrade {shlex.quote(earlier)} {deb} {engine}"
+                                         for engine in ("builtin", "postgresql")), MACHINES, weight=2)
+              for earlier in [os.environ.get("HOLDFAST_EARLIER_PACKAGE")] if earlier),
             script("pool", f"Tests/Scripts/check-boot-order {deb}", MACHINES),
             script("pool", f"Tests/Scripts/check-rpm {PACKAGE}/*.rpm", MACHINES),
             script("pool", f"Tests/Scripts/check-tarballs {PACKAGE}/*.tar.gz", PACKAGED)],
