@@ -540,9 +540,9 @@ if Context.environment["HOLDFAST_GATE"] != nil {
         tool(
             "holdfast-mutants",
             [
-                "HoldfastCore", "HoldfastGuardCore", "HoldfastModelChecking", "HoldfastNode",
-                "HoldfastPaxos", "HoldfastRecords", "HoldfastSequences", "HoldfastSessions",
-                "HoldfastSimulation",
+                "HoldfastControllers", "HoldfastCore", "HoldfastGuardCore", "HoldfastModelChecking",
+                "HoldfastNode", "HoldfastPaxos", "HoldfastRecords", "HoldfastSequences",
+                "HoldfastSessions", "HoldfastSimulation",
             ], path: "Tests/ReleaseGate/Mutants"),
         .executableTarget(
             name: "holdfast-fuzz",

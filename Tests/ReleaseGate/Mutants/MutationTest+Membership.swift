@@ -1,3 +1,4 @@
+import HoldfastControllers
 import HoldfastCore
 import HoldfastNode
 import HoldfastPaxos
@@ -12,7 +13,10 @@ extension MutationTest {
         Self.randomized(.departures, .m22IntentOutlastsGuard, violates: [.departureIsComplete]),
         Self.randomized(.departures, .m22ReleaseIsAwaited, violates: [.departureIsComplete]),
         Self.randomized(.departures, .m22HandoverIsAwaited, violates: [.departureIsComplete]),
-        Self.randomized(.departures, .m22OfferedVoteIsAwaited, violates: [.departureIsComplete]),
+        MutationTest(
+            .m22OfferedVoteIsAwaited,
+            .scenario("the next sole voter leaves while its proposer hangs"),
+            violates: [.liveness, .departureIsComplete], maxSeeds: 200, Self.leaveAsNextVoter(_:)),
         Self.randomized(.departures, .m22FailureIsUndone, violates: [.departureIsComplete]),
         Self.randomized(
             .members, .m4SealedIsSilent, violates: Self.lostWriteInvariants),
@@ -49,6 +53,21 @@ extension MutationTest {
             scenario.simulation.killAgent(0)
             scenario.simulation.request(.setVoters(1, [names[1]]), on: 1)
             scenario.simulation.run(for: .seconds(5))
+        }
+    }
+
+    private static func leaveAsNextVoter(_ seed: UInt64) -> Violation? {
+        MutationScenario.run(seed, hosts: 4, configure: { $0.initialMemberCount = 4 }) { scenario in
+            scenario.simulation.run(for: .seconds(5))
+            scenario.simulation.request(.setVoters(1, [scenario.simulation.names[3]]), on: 0)
+            scenario.simulation.run(for: .milliseconds(seed % 100))
+            scenario.simulation.hangAgent(0, for: .milliseconds(900))
+            scenario.simulation.depart(.leave, on: 3)
+            scenario.simulation.run(for: .seconds(15))
+            scenario.require("a voter remains", within: .seconds(15)) { simulation in
+                let voters = simulation.chosenConfiguration?.voters.map(\.acceptor) ?? []
+                return (0..<4).contains { voters.contains(simulation.disk(of: $0).acceptor) }
+            }
         }
     }
 

@@ -5,7 +5,6 @@ import HoldfastNode
 import HoldfastPaxos
 import HoldfastRecords
 import HoldfastTransport
-import HoldfastTrust
 import NIOCore
 
 /// Serves the API requests for membership and voters, and the join requests of other hosts.

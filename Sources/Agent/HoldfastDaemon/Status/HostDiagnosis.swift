@@ -248,7 +248,7 @@ package struct HostDiagnosis {
             "split brain: a separate cluster runs on \(Self.list(hosts)), so every job "
                 + "may be running twice",
             "compare 'holdfast hosts' and 'holdfast events' on both sides, and choose the cluster to keep. "
-                + "In the other cluster, run 'holdfast leave' on each host, "
+                + "In the other cluster, 'holdfast remove' the hosts that are down. Then run 'holdfast leave' on each host, "
                 + "and 'holdfast leave --destroy \(shell: self.clusterName)' on the last one, which sets its data aside. "
                 + Self.rejoinHint
         )

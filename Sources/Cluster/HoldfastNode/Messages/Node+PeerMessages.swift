@@ -162,7 +162,9 @@ extension Node {
             default: break
             }
             // The message would reach the successor of a replaced directory, which the handshake informs (M20).
-            if self.directory(of: host) ?? envelope.acceptor == envelope.acceptor {
+            // A directory that the record does not name may have been admitted after it.
+            let isRetired = self.membership.record(of: host)?.hasRetired(envelope.acceptor) == true
+            if isRetired, self.directory(of: host) ?? envelope.acceptor == envelope.acceptor {
                 self.outbox.send(.removed(since: since), to: host)
             }
             self.recordRejection(

@@ -15,7 +15,7 @@ struct UndoCommand: ParsableCommand {
             together must have their points from the same deployment.
 
             With --to, the first job gets that revision, and the others get what they had at that \
-            time. For a template, give a revision of its first instance.
+            time. For a pool, give a revision of its first instance.
 
             If an open deployment of the jobs has --auto-revert, the command first reverts it.
 

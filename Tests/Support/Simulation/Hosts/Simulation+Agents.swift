@@ -183,6 +183,7 @@ extension Simulation {
         switch self.laterRelease?.translate(effect, of: host) ?? effect {
         case .write(let writes, let number):
             self.recordPendingWrites(writes, host)
+            self.recordReplicaMarks(writes, of: host)
             self.hosts[host].disk.add(SimulatedDisk.Batch(writes: writes, number: number))
             if self.passPowerCutPoint(host) { return }
             self.beginSync(host)

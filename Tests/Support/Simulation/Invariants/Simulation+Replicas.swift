@@ -13,6 +13,8 @@ struct ReplicaCheckerState: Sendable {
 
     /// For each replica, the chosen records at the time that it first sent its latest poll.
     var polls: [AcceptorID: (attempt: UInt64, state: Snapshot)] = [:]
+    /// The snapshot for each mark that is not durable yet.
+    var marks: [AcceptorID: [ReplicaFreshnessMark: Snapshot]] = [:]
     /// For each replica, the newest snapshot that it has marked as complete.
     var complete: [AcceptorID: Snapshot] = [:]
     /// The cluster whose next sole voter will be lost as soon as that configuration is chosen.
@@ -58,6 +60,14 @@ extension Simulation {
         )
     }
 
+    /// Remembers the poll that a mark answers, because a stalled disk can store it after later polls.
+    mutating func recordReplicaMarks(_ writes: [DurableAcceptorWrite], of host: Int) {
+        let acceptor = self.hosts[host].disk.durable.acceptor
+        for case .completenessMark(let mark) in writes where mark.isComplete {
+            self.replicas.marks[acceptor, default: [:]][mark] = self.replicas.polls[acceptor]?.state
+        }
+    }
+
     /// Checks a durable batch that marks a replica as complete, or that starts a recovery on a
     /// non-voter.
     mutating func checkReplica(_ writes: [DurableAcceptorWrite], of host: Int) {
@@ -65,7 +75,9 @@ extension Simulation {
         for write in writes {
             switch write {
             case .completenessMark(let mark) where mark.isComplete:
-                guard let state = self.replicas.polls[acceptor]?.state else { continue }
+                guard let state = self.replicas.marks[acceptor]?.removeValue(forKey: mark) else {
+                    continue
+                }
                 self.require(state, on: host, "marks its replica complete")
                 self.replicas.complete[acceptor] = state
             case .configuration(let bytes)

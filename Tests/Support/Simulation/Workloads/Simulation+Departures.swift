@@ -1,4 +1,4 @@
-import HoldfastControllers
+package import HoldfastControllers
 import HoldfastCore
 import HoldfastGuardCore
 import HoldfastNode
@@ -32,7 +32,7 @@ extension Simulation {
         }
     }
 
-    private mutating func depart(
+    package mutating func depart(
         _ departure: Departure, on host: Int, after delay: Duration = .zero
     ) {
         self.log(host, "client", "runs \(departure) in \(delay)")
