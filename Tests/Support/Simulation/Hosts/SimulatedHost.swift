@@ -12,6 +12,10 @@ struct SimulatedHost: Sendable {
     var disk: SimulatedDisk
     var diskFaults = DiskFaultState()
     var interface = SimulatedInterface()
+    /// The data directory to which a peer has last sent a notice of its removal.
+    var notifiedDirectory: AcceptorID?
+    /// The guard that was stopped when this host left its cluster.
+    var absentGuard: UInt64?
 
     /// The agent's state machine, or `nil` if the agent is not running.
     var node: NodeBox?

@@ -237,6 +237,11 @@ extension Simulation {
         case .halt(.unreadableRecord(let register))
         where self.isOlder(host) && !register.isEntry && register.jobKey == nil:
             self.install(older: false, on: host)
+        // The guard was stopped from before `leave` until after the next `join`. The operator follows the advice.
+        case .halt(.foreignGuard)
+        where self.hosts[host].absentGuard == self.hosts[host].guardIncarnation:
+            self.cutPower(host)
+            self.restartAll(host)
         case .halt(let failure): self.checker.fail(.defect, "\(self.names[host]): \(failure)")
         case .invariantViolated(let violation):
             self.checker.fail(.defect, "\(self.names[host]): \(violation)")

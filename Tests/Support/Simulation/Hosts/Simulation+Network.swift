@@ -96,6 +96,9 @@ extension Simulation {
     private mutating func scheduleDelivery(
         _ envelope: Envelope, _ from: Int, _ to: Int, delay maximum: Duration
     ) {
+        if case .removed = envelope.messages[0], self.hosts[to].disk.durable.configuration != nil {
+            self.hosts[to].notifiedDirectory = self.hosts[to].disk.durable.acceptor
+        }
         // A link without faults keeps the order of its messages, as TCP does.
         let isOrdered = !self.haveFaultsEnded && self.plan.distance > .zero && self.plan.loss == 0
         var delay = isOrdered ? .zero : self.random.between(maximum / 10, maximum)
@@ -111,6 +114,12 @@ extension Simulation {
     }
 
     mutating func deliver(_ envelope: Envelope, _ from: Int, _ to: Int) {
+        // A connection is bound to the key of one data directory, so its successor gets no late notice.
+        if case .removed = envelope.messages[0],
+            self.hosts[to].notifiedDirectory != self.hosts[to].disk.durable.acceptor
+        {
+            return
+        }
         guard self.cutUntil[from * self.names.count + to] <= self.now else {
             return self.dropOrBuffer(envelope, from, to)
         }

@@ -107,6 +107,9 @@ extension Simulation {
     mutating func restartAfterLeaving(_ host: Int, isEmptied: Bool) {
         self.killAgent(host)
         if isEmptied { self.emptyDisk(host) }
+        if self.hosts[host].isGuardStopped {
+            self.hosts[host].absentGuard = self.hosts[host].guardIncarnation
+        }
         self.restartAgent(host)
     }
 
