@@ -265,28 +265,31 @@ final class ClusterService {
     private static func dependencyWarnings(_ cache: ClusterCache) -> [String] {
         let blocked = cache.keys.compactMap { key, cached in
             cache.restartObstacles(ofRunning: key, cached.record).first.map { (key, $0) }
-        }.sorted { $0.0 < $1.0 }
-        let shown = blocked.prefix(Self.maxFailureWarnings)
-        let rest = MembershipFormatter.count(blocked.count - shown.count, "more job")
-        return shown.map { "job '\($0)' \($1.obstacleText)" }
-            + (blocked.count > shown.count
-                ? ["\(rest) could not start again; run 'holdfast ps'"] : [])
+        }
+        return Self.limited(blocked, "could not start again; run 'holdfast ps'") {
+            "job '\($0)' \($1.obstacleText)"
+        }
     }
 
     private static func warnings(about failures: [(Key, RunOutcome)]) -> [String] {
-        let shown = failures.sorted { $0.0 < $1.0 }.prefix(Self.maxFailureWarnings)
-        let rest = MembershipFormatter.count(failures.count - shown.count, "more job")
-        return shown.map { "job '\($0)' ended on \($1.session.host): \($1.explanation ?? "")" }
-            + (failures.count > shown.count ? ["\(rest) ended abnormally; run 'holdfast ps'"] : [])
+        Self.limited(failures, "ended abnormally; run 'holdfast ps'") {
+            "job '\($0)' ended on \($1.session.host): \($1.explanation ?? "")"
+        }
     }
 
     private static func warnings(aboutOverdue jobs: [(Key, String)]) -> [String] {
-        let shown = jobs.sorted { $0.0 < $1.0 }.prefix(Self.maxFailureWarnings)
-        let rest = jobs.count - shown.count
-        return shown.map { "job '\($0)': \($1); see 'holdfast why \(shell: $0)'" }
-            + (rest > 0
-                ? ["overdue: \(MembershipFormatter.count(rest, "more job")); run 'holdfast ps'"]
-                : [])
+        Self.limited(jobs, "fell overdue; run 'holdfast ps'") {
+            "job '\($0)': \($1); see 'holdfast why \(shell: $0)'"
+        }
+    }
+
+    /// Describes the first few jobs, and counts the others in a sentence that ends with `rest`.
+    private static func limited<Detail>(
+        _ jobs: [(Key, Detail)], _ rest: String, _ text: (Key, Detail) -> String
+    ) -> [String] {
+        let hidden = jobs.count - Self.maxFailureWarnings
+        return jobs.sorted { $0.0 < $1.0 }.prefix(Self.maxFailureWarnings).map(text)
+            + (hidden > 0 ? ["\(MembershipFormatter.count(hidden, "more job")) \(rest)"] : [])
     }
 
     private static func count(

@@ -37,7 +37,7 @@ package enum StatusFormatter {
         }
         if status.quorum.awaitsStore, let engine = status.configuration?.engine {
             return
-                "\(engine) is unavailable: \(Self.count(status.runCount, "job")) still running here; "
+                "\(engine) is unavailable: \(MembershipFormatter.count(status.runCount, "job")) still running here; "
                 + "nothing can start or change"
         }
         guard status.quorum.isAvailable else {
@@ -46,7 +46,8 @@ package enum StatusFormatter {
         }
         var parts = [
             store.map { "\($0) is available" } ?? "quorum: \(voters)",
-            "\(Self.count(jobs.running, "job")) running" + (isLocalOnly ? " here" : ""),
+            "\(MembershipFormatter.count(jobs.running, "job")) running"
+                + (isLocalOnly ? " here" : ""),
         ]
         if !problems.isEmpty {
             parts.insert(
@@ -58,7 +59,9 @@ package enum StatusFormatter {
         if jobs.backoff > 0 { parts.append("\(jobs.backoff) in backoff") }
         if jobs.scheduled > 0 { parts.append("\(jobs.scheduled) scheduled") }
         if jobs.failed > 0 { parts.append("\(jobs.failed) failed") }
-        if jobs.locked > 0 { parts.append("\(Self.count(jobs.locked, "lock")) held") }
+        if jobs.locked > 0 {
+            parts.append("\(MembershipFormatter.count(jobs.locked, "lock")) held")
+        }
         return parts.joined(separator: "; ")
     }
 
@@ -81,12 +84,13 @@ package enum StatusFormatter {
         var parts: [String] = []
         if status.runCount > 0 {
             parts.append(
-                Self.count(status.runCount, "job")
+                MembershipFormatter.count(status.runCount, "job")
                     + (status.isFenced ? " frozen" : " about to freeze"))
         }
         if status.endedCount > 0 {
             parts.append(
-                (parts.isEmpty ? Self.count(status.endedCount, "job") : "\(status.endedCount)")
+                (parts.isEmpty
+                    ? MembershipFormatter.count(status.endedCount, "job") : "\(status.endedCount)")
                     + " terminated")
         }
         return parts.joined(separator: ", ")
@@ -125,7 +129,9 @@ package enum StatusFormatter {
         if let goneFor {
             parts.append("\(isLeaving ? "stopped" : "down") for \(Self.formatDuration(goneFor))")
         }
-        if takenOver > 0 { parts.append("\(Self.count(takenOver, "job")) failed over") }
+        if takenOver > 0 {
+            parts.append("\(MembershipFormatter.count(takenOver, "job")) failed over")
+        }
         if let objection = peer.rejectionReason { parts.append(objection) }
         return "\(peer.host) \(parts.joined(separator: "; "))"
     }
@@ -135,9 +141,5 @@ package enum StatusFormatter {
     private static func formatDuration(_ duration: Duration) -> String {
         let seconds = max(1, duration.components.seconds)
         return seconds < 120 ? "\(seconds) s" : DurationFormat.format(.seconds(seconds))
-    }
-
-    private static func count(_ number: Int, _ noun: String) -> String {
-        number == 1 ? "1 \(noun)" : "\(number) \(noun)s"
     }
 }

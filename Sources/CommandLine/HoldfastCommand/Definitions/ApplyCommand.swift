@@ -178,9 +178,9 @@ struct ApplyCommand: ParsableCommand {
         for text in comparison.renameTexts + comparison.takeoverTexts {
             Output.error("holdfast: \(text)")
         }
-        if !comparison.takeovers.isEmpty {
+        if !comparison.takeovers.isEmpty, !self.yes {
             let count = Formatting.count(comparison.takeovers.count, "job")
-            try self.confirm(
+            try Output.confirm(
                 "replace \(count) of another file", question: "Replace \(count)?",
                 next:
                     "to keep both, rename one job; to move it, remove it from the old file and apply both, or add --yes"
@@ -191,23 +191,9 @@ struct ApplyCommand: ParsableCommand {
         Output.error("holdfast: \(count) no longer declared:")
         for job in plan.deleted { Output.error("  \(TerminalSanitizer.shellQuote(job.key))") }
         // Lowering `instances` is an explicit request.
-        guard self.sources.prune else { return }
-        try self.confirm(
+        guard self.sources.prune, !self.yes else { return }
+        try Output.confirm(
             "delete \(count)", question: "Stop and delete \(count)?",
             next: "check the list, then add --yes")
-    }
-
-    private func confirm(_ action: String, question: String, next: String) throws {
-        guard !self.yes else { return }
-        guard Output.isInteractive else {
-            throw CommandFailure(
-                summary: "cannot \(action) without confirmation",
-                why: "there is no terminal for the prompt, so nothing was changed", next: next,
-                exitStatus: .usage)
-        }
-        guard Output.confirm(question) else {
-            Output.error("holdfast: nothing was changed")
-            throw ExitCode(ExitStatusCode.negative.rawValue)
-        }
     }
 }

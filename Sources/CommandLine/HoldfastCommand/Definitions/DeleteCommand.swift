@@ -119,16 +119,9 @@ struct DeleteCommand: ParsableCommand {
         let text = "\(self.patterns) matches \(count): \(shown)\(more)"
         Output.error("holdfast: \(text)")
         guard !self.yes else { return }
-        guard Output.isInteractive else {
-            throw CommandFailure(
-                summary: "cannot delete \(count) without confirmation",
-                why: "there is no terminal for the prompt, so nothing was changed",
-                next: "check the list, then add --yes", exitStatus: .usage)
-        }
-        guard Output.confirm("Stop and delete \(count)?") else {
-            Output.error("holdfast: nothing was changed")
-            throw ExitCode(ExitStatusCode.negative.rawValue)
-        }
+        try Output.confirm(
+            "delete \(count)", question: "Stop and delete \(count)?",
+            next: "check the list, then add --yes")
     }
 
     // MARK: Deleting

@@ -96,7 +96,11 @@ struct DrillCommand: ParsableCommand {
         for line in plan.lines + prerequisites.missing.map({ "warning: \($0.text)" }) {
             Output.error(TerminalSanitizer.sanitize(line))
         }
-        try self.confirm()
+        if !self.yes {
+            try Output.confirm(
+                "interrupt '\(self.key)'", question: "Interrupt '\(self.key)' now?",
+                next: "check the plan, then add --yes")
+        }
         CommandDeadline.restart()
         // The user may have taken a long time to confirm.
         try checkDependencies()
@@ -120,19 +124,5 @@ struct DrillCommand: ParsableCommand {
         for failure in report.failures { Output.report(failure) }
         if let status = TerminationSignalRecorder.exitStatus { throw ExitCode(status) }
         guard report.passed else { throw ExitCode(ExitStatusCode.negative.rawValue) }
-    }
-
-    private func confirm() throws {
-        guard !self.yes else { return }
-        guard Output.isInteractive else {
-            throw CommandFailure(
-                summary: "cannot interrupt '\(self.key)' without confirmation",
-                why: "there is no terminal for the prompt, so nothing was changed",
-                next: "check the plan, then add --yes", exitStatus: .usage)
-        }
-        guard Output.confirm("Interrupt '\(self.key)' now?") else {
-            Output.error("holdfast: nothing was changed")
-            throw ExitCode(ExitStatusCode.negative.rawValue)
-        }
     }
 }

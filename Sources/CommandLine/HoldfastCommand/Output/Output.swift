@@ -1,3 +1,4 @@
+internal import ArgumentParser
 internal import Glibc
 internal import HoldfastAPI
 internal import HoldfastCore
@@ -122,11 +123,22 @@ enum Output {
     /// prompt.
     static var isInteractive: Bool { isatty(STDIN_FILENO) == 1 && Self.errorIsTerminal }
 
-    /// Prompts for confirmation, and returns `true` only if the user answers "y" or "yes".
-    static func confirm(_ question: String) -> Bool {
+    /// Prompts for confirmation, and throws unless the user answers "y" or "yes".
+    ///
+    /// `action` and `next` describe the failure if there is no terminal.
+    static func confirm(_ action: String, question: String, next: String) throws {
+        guard Self.isInteractive else {
+            throw CommandFailure(
+                summary: "cannot \(action) without confirmation",
+                why: "there is no terminal for the prompt, so nothing was changed", next: next,
+                exitStatus: .usage)
+        }
         _ = Self.write(Self.sanitized("\(question) [y/N] "), to: STDERR_FILENO)
         defer { CommandDeadline.restart() }
-        return ["y", "yes"].contains(readLine()?.lowercased() ?? "")
+        guard ["y", "yes"].contains(readLine()?.lowercased() ?? "") else {
+            Self.error("holdfast: nothing was changed")
+            throw ExitCode(ExitStatusCode.negative.rawValue)
+        }
     }
 
     /// Prompts for one line of input and returns it, or returns `nil` at the end of the input.

@@ -32,26 +32,17 @@ struct SeqDeleteCommand: ParsableCommand {
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
-        if !self.yes { try self.confirm() }
+        if !self.yes {
+            try Output.confirm(
+                "delete sequence '\(self.name)'",
+                question: "Delete '\(self.name)' and allow its numbers to be issued again?",
+                next: "add --yes, if its numbers may be issued again")
+        }
         let sequence = try self.connection.client().send(
             EndpointRequest(.deleteSequence, self.name.text))
         guard !self.json else { return try Output.json(sequence) }
         Output.line(
             "deleted sequence '\(self.name)', which had issued "
                 + Formatting.count(sequence.issued, "number"))
-    }
-
-    private func confirm() throws {
-        guard Output.isInteractive else {
-            throw CommandFailure(
-                summary: "cannot delete sequence '\(self.name)' without confirmation",
-                why: "its numbers would be issued again if the name is reused",
-                next: "add --yes", exitStatus: .usage)
-        }
-        guard Output.confirm("Delete '\(self.name)' and allow its numbers to be issued again?")
-        else {
-            Output.error("holdfast: nothing was changed")
-            throw ExitCode(ExitStatusCode.negative.rawValue)
-        }
     }
 }
