@@ -130,13 +130,41 @@ package struct RollbackGroup {
         let groups = named.filter { seen.insert($0.template ?? $0).inserted }.map {
             Self(of: $0, cache, at: now)
         }
-        guard let number else {
+        var jobs: [DeploymentRequest.Job] = []
+        if let number {
+            jobs = try Self.plan(groups, Set(named), to: number, as: role)
+        } else {
             let base = try Self.commonBase(of: groups, Set(named))
-            return try groups.map { (group) throws(Refusal) in
-                try group.jobs(group.members, base: base, as: role) { $0.revision(before: base) }
-            }.flatMap(\.self)
+            for group in groups {
+                jobs += try group.jobs(group.members, base: base, as: role) {
+                    $0.revision(before: base)
+                }
+            }
         }
-        return try Self.plan(groups, Set(named), to: number, as: role)
+        try Self.refuseRenamed(among: jobs, cache, at: now)
+        return jobs
+    }
+
+    /// Throws if a deleted job would return beside a later job of its set that has its command.
+    private static func refuseRenamed(
+        among jobs: [DeploymentRequest.Job], _ cache: ClusterCache, at now: WallTime
+    ) throws(Refusal) {
+        let deleted = jobs.filter { $0.target.set != nil && $0.target.spec?.hasOwnProcess == true }
+        guard !deleted.isEmpty else { return }
+        let byCommand = Dictionary(grouping: deleted) { $0.target.spec?.unversionedCommand }
+        for (key, cached) in cache.keys.sorted(by: { $0.key < $1.key }) {
+            guard let new = cached.record.job, let set = new.revision?.set, !new.isStoppedByUser,
+                let old = byCommand[new.spec.unversionedCommand]?.first(where: {
+                    $0.target.set == set && $0.key.template ?? $0.key != key.template ?? key
+                }),
+                !Self(of: key, cache, at: now).exists(before: old.base ?? 0)
+            else { continue }
+            throw Refusal(
+                why: "'\(old.key)' would run beside '\(key)', which has its command",
+                next:
+                    "apply the earlier jobs file with --prune, or first run 'holdfast delete \(shell: key)'",
+                isMissing: false)
+        }
     }
 
     /// Returns all members if the user has named the whole group, and otherwise the named ones.

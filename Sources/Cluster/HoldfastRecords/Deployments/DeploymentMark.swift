@@ -192,6 +192,18 @@ extension KeyRecord {
 }
 
 extension JobSpec {
+    /// The words of the command without what a release changes: the image's tag, and directories with a digit.
+    ///
+    /// A new job that shares them with an undeclared one counts as renamed.
+    package var unversionedCommand: [Substring] {
+        let image = self.container?.image.split(separator: "/").last?.prefix { !":@".contains($0) }
+        let words = (self.container?.command ?? self.command).flatMap { $0.split(separator: " ") }
+        return [image ?? ""]
+            + words.map { $0.split(separator: "/") }.flatMap { path in
+                path.dropLast().filter { !$0.contains(where: \.isNumber) } + path.suffix(1)
+            }
+    }
+
     /// Returns whether a run of this specification ends if `new` replaces it.
     package func isInterrupted(by new: JobSpec) -> Bool {
         // A scheduled job finishes its current run under the old definition.

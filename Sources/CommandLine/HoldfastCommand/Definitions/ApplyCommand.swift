@@ -43,7 +43,7 @@ struct ApplyCommand: ParsableCommand {
                   even if it was reverted. Or the deployment was superseded.
               64  A deletion or a replacement needs confirmation.
               65  The jobs file is invalid or unreadable, or a renamed job would
-                  run twice.
+                  run twice or not at all.
               69  There is no quorum, or the agent is unreachable.
               75  The outcome is unknown. See 'holdfast status'.
 

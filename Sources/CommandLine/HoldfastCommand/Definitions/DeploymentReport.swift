@@ -1,5 +1,6 @@
 internal import HoldfastAPI
 internal import HoldfastCore
+internal import HoldfastRecords
 
 /// Prints the table of a deployment's jobs, and turns its outcome into an error.
 struct DeploymentReport {
@@ -124,6 +125,13 @@ struct DeploymentReport {
                     "holdfast: "
                         + (row.outcome == .created
                             ? "deleted the new job \(name)" : "\(name) was reverted"))
+                let spec = try? self.definitions[ByteEqualString(row.key)]?.storedSpec(
+                    of: Key(row.key))
+                if row.runs == true,
+                    spec?.isMigration(hasDependent: row.status?.phase == .finished) == true
+                {
+                    warn(row, "has run, which no revert takes back; the next 'apply' runs it again")
+                }
             case (true?, let error?): warn(row, "was reverted, but does not work: \(error)")
             case (false?, let error):
                 warn(row, "was not reverted: \(error ?? "the revert has stopped")")

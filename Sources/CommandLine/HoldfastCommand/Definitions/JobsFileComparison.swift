@@ -22,6 +22,8 @@ struct JobsFileComparison {
     /// The jobs of other files that would get another definition.
     private(set) var takeovers: [KeyDocument] = []
     private var warnings: [String] = []
+    /// A stopped job that the files declare instead of a running one with its command.
+    private var stoppedSuccessor: Rename?
 
     /// Compares the files with `keys`, which are all keys of the cluster with their definitions.
     init(_ inputs: JobsFileInputs, _ file: JobsFile, among keys: [KeyDocument]) {
@@ -55,7 +57,7 @@ struct JobsFileComparison {
         // Two queues do not double anything, because each has its own tasks.
         let jobs = others.filter { $0.value.spec?.hasOwnProcess == true }
         var own = Dictionary(grouping: jobs.filter { ownSets.contains($0.value.document.set) }) {
-            $0.value.spec?.identifyingCommand
+            $0.value.spec?.unversionedCommand
         }
         let foreign = Dictionary(
             grouping: jobs.filter {
@@ -69,7 +71,7 @@ struct JobsFileComparison {
                 job.spec.hasOwnProcess
                     && (job.key.template == nil || key.template != job.key.template)
             }
-            let command = job.spec.identifyingCommand
+            let command = job.spec.unversionedCommand
             let predecessors = (own[command] ?? []).lazy.filter { isTwin($0.key) }
             if let (document, spec) = current[job.key] {
                 // A stream has no name, so only another command shows that it is another file.
@@ -81,11 +83,17 @@ struct JobsFileComparison {
                 } else if spec == job.spec, document.desiredState == .stopped,
                     job.spec.start == .automatic
                 {
-                    let twin = predecessors.first { $0.value.document.mayRun }
+                    if let twin = predecessors.first(where: { $0.value.document.mayRun }) {
+                        self.stoppedSuccessor = Rename(old: twin.value.document, new: job.key)
+                    }
                     self.warnings.append(
-                        "'\(job.key)' is stopped, and stays so until you "
-                            + (twin.map { "delete '\($0.key)', which has its command, and " } ?? "")
-                            + "run 'holdfast start \(shell: job.key)'")
+                        "'\(job.key)' is stopped, and stays so until you run 'holdfast start \(shell: job.key)'"
+                    )
+                }
+                if spec?.alertHooks.onFailure.isEmpty == false,
+                    job.spec.alertHooks.onFailure.isEmpty, document.set != inputs.sets[job.file]
+                {
+                    self.warnings.append("'\(job.key)' has no 'on_failure' in its new file")
                 }
                 continue
             }
@@ -122,16 +130,25 @@ struct JobsFileComparison {
         }
         let hidden = self.warnings.count - Self.maxListed
         for text in remaining + self.warnings.prefix(Self.maxListed)
-            + (hidden > 0 ? ["\(hidden) more jobs are stopped or are copies"] : [])
+            + (hidden > 0 ? ["\(hidden) more jobs have such warnings"] : [])
         {
             Output.error("warning: " + TerminalSanitizer.sanitize(text))
         }
     }
 
-    /// Returns why the files cannot be applied without running a renamed job twice, or `nil` if they can.
+    /// Returns why the files cannot be applied without running a renamed job twice or not at all, or `nil` if they can.
     ///
     /// They can if `plan` deletes the old job, which `apply` then stops first.
     func renameFailure(_ plan: JobRemovalPlan, _ inputs: JobsFileInputs) -> CommandFailure? {
+        if let rename = self.stoppedSuccessor {
+            return CommandFailure(
+                summary: "'\(rename.new)' is stopped, and cannot replace '\(rename.old.key)'",
+                why:
+                    "they have the same command, as after a rename that has failed; nothing was changed",
+                next:
+                    "run 'holdfast delete \(shell: rename.old.key)', this command, and 'holdfast start \(shell: rename.new)'",
+                exitStatus: .badData)
+        }
         let deleted = Set(plan.deleted.map(\.key))
         // The new job cannot be declared while the old one has its port or address.
         func isExclusive(_ job: KeyDocument) -> Bool { job.port != nil || job.address != nil }
@@ -174,8 +191,8 @@ extension JobSpec {
         self.container.map { [$0.image] + $0.command } ?? self.command
     }
 
-    fileprivate var commandInContext: [String] {
-        [self.user ?? "", self.directory ?? ""] + self.identifyingCommand
+    fileprivate var commandInContext: [Substring] {
+        [(self.user ?? "")[...], (self.directory ?? "")[...]] + self.unversionedCommand
     }
 }
 

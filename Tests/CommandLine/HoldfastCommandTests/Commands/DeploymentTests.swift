@@ -171,6 +171,40 @@ final class DeploymentTests {
             try self.run("apply a.yaml --prune --yes").contains(
                 "'old' is stopped before 'new' starts"))
         #expect(try self.keys() == ["new"])
+        #expect(try self.run("undo old", status: 1).contains("'old' would run beside 'new'"))
+        try self.run("delete new")
+        try self.run("undo old")
+    }
+
+    @Test("A rename is recognized if the version changes too, but another program is no rename")
+    func renamedRelease() throws {
+        try self.write("a.yaml", jobs: "{old: {command: [/opt/shop/1.0/run]}}")
+        try self.run("apply a.yaml")
+        try self.write("a.yaml", jobs: "{new: {command: [/opt/shop/1.1/run]}}")
+        #expect(try self.run("apply a.yaml", status: 65).contains("'new' would run beside 'old'"))
+        try self.write("a.yaml", jobs: "{new: {command: [/opt/blog/1.1/run]}}")
+        try self.run("apply a.yaml")
+    }
+
+    @Test(
+        "The earlier file does not pass for a success while a failed rename has left its job stopped"
+    )
+    func failedRename() throws {
+        try self.write("a.yaml", jobs: "{old: {start: automatic}}")
+        try self.run("apply a.yaml --min-healthy-time 0s")
+        try self.write("a.yaml", jobs: "{new: {start: automatic, hosts: {require: {gpu: x}}}}")
+        try self.run("apply a.yaml --prune --yes --timeout 0.1s", status: 1)
+        try self.write("a.yaml", jobs: "{old: {start: automatic}}")
+        #expect(try self.run("apply a.yaml --prune --yes", status: 65).contains("'old' is stopped"))
+        for line in ["delete new", "apply a.yaml --prune --yes", "start old"] { try self.run(line) }
+    }
+
+    @Test("A job that loses its alert command by moving to another file is named")
+    func movedWithoutAlert() throws {
+        try self.write("a.yaml", jobs: "{x: {on_failure: [/bin/true]}}")
+        try self.run("apply a.yaml")
+        try self.write("b.yaml", jobs: "{x: {}}")
+        #expect(try self.run("apply b.yaml --yes").contains("'x' has no 'on_failure'"))
     }
 
     @Test("A file changes the job of another only with both files, or after a confirmation")

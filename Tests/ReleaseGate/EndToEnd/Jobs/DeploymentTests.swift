@@ -52,6 +52,10 @@ extension EndToEndTests {
                         "holdfast apply jobs.yaml && holdfast get web", prints: "100\(version)")
                 }
                 try cluster.expectCommand("echo $(cat migrations).", prints: "1 2 3 4 1.")
+                try release(5, exit: 0)
+                try cluster.expectCommand(
+                    "sed -i \"s/sleep, '1005'/'false'/\" jobs.yaml; holdfast apply jobs.yaml --auto-revert 2>&1",
+                    status: 1, prints: "migrate has run, which no revert takes back")
             }
         }
 
