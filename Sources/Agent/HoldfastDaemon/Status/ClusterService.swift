@@ -407,6 +407,14 @@ final class ClusterService {
             let names = stalled.map(\.text).joined(separator: ", ")
             warnings.append("disk writes are stalled on \(names); run 'holdfast status' there")
         }
+        let sequences = cache.entries.dropSortedPrefix { $0.bucket < .sequences }.prefix {
+            $0.key.bucket == .sequences
+        }
+        if let name = sequences.first(where: { $0.value.record.fence > 0 })?.key.key {
+            warnings.append(
+                "sequence '\(name)' is held after a recovery, and issues no numbers; see 'holdfast seq list \(shell: name)'"
+            )
+        }
         if let warning = self.zoneWarning { warnings.append(warning) }
         if let engine = self.hostInfo.store?.engine, status.configuration?.engine == .builtin {
             warnings.append(

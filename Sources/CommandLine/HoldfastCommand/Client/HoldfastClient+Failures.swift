@@ -76,3 +76,16 @@ extension APIFailure {
         APIFailure(status: 502, summary: summary, why: why, next: next, exit: exit)
     }
 }
+
+extension HoldfastClient {
+    /// Returns the problems that `status` shows, or none if it fails.
+    func problems(checksJobs: Bool = false) -> [ClusterProblemDocument] {
+        (try? self.send(EndpointRequest(.status).with(.checkJobs, checksJobs)))?.problems ?? []
+    }
+
+    /// Warns if the cluster is on hold, so that the requested work does not start.
+    func warnOfHold() {
+        guard let hold = self.problems().first(where: { $0.kind == .onHold }) else { return }
+        Output.error(TerminalSanitizer.sanitize("warning: \(hold.text); see 'holdfast status'"))
+    }
+}

@@ -1,4 +1,5 @@
 internal import ArgumentParser
+internal import Glibc
 internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
@@ -21,7 +22,8 @@ struct BackupCommand: ParsableCommand {
             EXIT STATUS:
               0   The backup is complete.
               69  There is no quorum, or the agent is unreachable.
-              73  The file cannot be created.
+              73  The file cannot be created. Or it exists, and the cluster is on hold
+                  or has found a second cluster.
               74  The file cannot be written.
               77  Permission denied.
 
@@ -50,23 +52,34 @@ struct BackupCommand: ParsableCommand {
             }
             let backup = try client.run { try await $0.backup { Output.write($0) } }
             Output.error(Self.summary(backup, "standard output"))
-            return Self.warnOfNewerRecords(client)
+            return Self.warn(of: client.problems(checksJobs: true))
         }
         let file = try AtomicFileWriter(self.file)
         let backup = try client.run { try await $0.backup { try file.write($0) } }
+        let problems = client.problems(checksJobs: true)
+        if let problem = problems.first(where: Self.mayBeOutdated), access(self.file, F_OK) == 0 {
+            throw CommandFailure(
+                summary: "will not replace \(self.file), which may have newer data",
+                why: problem.text, next: "see 'holdfast status', or specify a new file",
+                exitStatus: .cannotCreate)
+        }
         try file.commit()
         Output.line(Self.summary(backup, TerminalSanitizer.shellQuote(self.file)))
-        Self.warnOfNewerRecords(client)
+        Self.warn(of: problems)
     }
 
-    private static func warnOfNewerRecords(_ client: HoldfastClient) {
-        for problem in (try? client.send(EndpointRequest(.status).with(.checkJobs, true)))?.problems
-            ?? [] where problem.kind == .recordUnreadable
-        {
-            Output.error(
-                TerminalSanitizer.sanitize(
-                    "warning: \(problem.text). The backup is complete, but restore it with that version"
-                ))
+    private static func mayBeOutdated(_ problem: ClusterProblemDocument) -> Bool {
+        [.onHold, .splitBrain].contains(problem.kind)
+    }
+
+    private static func warn(of problems: [ClusterProblemDocument]) {
+        for problem in problems
+        where problem.kind == .recordUnreadable || Self.mayBeOutdated(problem) {
+            let effect =
+                Self.mayBeOutdated(problem)
+                ? "Another cluster may have newer data"
+                : "The backup is complete, but restore it with that version"
+            Output.error(TerminalSanitizer.sanitize("warning: \(problem.text). \(effect)"))
         }
     }
 

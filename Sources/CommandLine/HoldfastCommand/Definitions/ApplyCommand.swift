@@ -99,6 +99,7 @@ struct ApplyCommand: ParsableCommand {
         Output.notes(jobs.localWarnings + ((try? jobs.overlapNotes(client)) ?? []))
         Output.noteNextTicks(of: jobs)
         Output.warnOfDaemons(in: jobs)
+        client.warnOfHold()
         if !pruned.isEmpty {
             Output.error("holdfast: the listed jobs will be deleted after a successful deployment")
         }

@@ -67,6 +67,7 @@ struct RunNowCommand: ParsableCommand {
     func run() throws {
         let client = try self.connection.client()
         let jobs = try JobSelection(self.keys, to: "run", client) { $0.timeZone != nil }
+        client.warnOfHold()
         try jobs.forEachUntilFailure { try self.run($0, client) }
     }
 

@@ -35,12 +35,16 @@ struct SeqResumeCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.connection.client()
+        let known = try client.send(EndpointRequest(.listSequences)).sequences
+        let own = known.first { $0.sequence == self.name.text }
         let last = try client.send(
             EndpointRequest(.resumeSequence, self.name.text).with(
                 .highestInUse, text: String(self.above)))
+        if own == nil { Output.error("warning: '\(self.name)' did not exist, and was created") }
+        let held = known.filter { $0.held == true && $0.sequence != self.name.text }.map(\.sequence)
+        if !held.isEmpty { Output.error("warning: still held: \(Formatting.names(held))") }
         guard !self.json else { return try Output.json(last) }
-        let list = try? client.send(EndpointRequest(.getSequence, self.name.text))
-        if let maximum = list?.sequences.first?.max, last.number >= maximum {
+        if let maximum = own?.max, last.number >= maximum {
             return Output.line("\(self.name) has no numbers left")
         }
         Output.line("\(self.name) continues with \(last.number + 1)")

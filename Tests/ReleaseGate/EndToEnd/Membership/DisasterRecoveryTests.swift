@@ -201,6 +201,11 @@ extension EndToEndTests {
                 let executions = try cluster.expectCommand("sort ticks | uniq -d; cat paid")
                 #expect(executions == "paid\n")
 
+                try cluster.expectCommand("holdfast status || true", prints: "'orders' is held")
+                try cluster.expectCommand(
+                    "holdfast seq resume ordres --above 2 2>&1", prints: "was created",
+                    "still held: orders")
+
                 // The commands that the notice suggests release the holds.
                 try cluster.expectCommand(
                     "holdfast seq resume orders --above 2", prints: "continues with 3")

@@ -44,6 +44,10 @@ extension EndToEndTests {
                 try cluster.expectCommand(
                     "holdfast show web", at: joiner, status: 3, prints: "on hold")
                 try cluster.expectCommand(
+                    "holdfast backup b 2>&1", at: new, status: 73, prints: "on hold")
+                try cluster.expectCommand("holdfast backup c 2>&1", at: new, prints: "on hold")
+                try cluster.expectCommand("holdfast run-now tick 2>&1", at: new, prints: "on hold")
+                try cluster.expectCommand(
                     "holdfast recover --name test", at: joiner, status: 75, prints: old.address)
                 MonotonicClock.sleep(3)
                 try cluster.expectCommand("grep -q 'tick h1' log && ! grep -v h1 log")
