@@ -139,6 +139,17 @@ struct AlertPolicyTests {
         #expect(voters.sent.map { $0.second / 3600 } == [0, 1, 25, 26])
     }
 
+    @Test("A template is reported again whenever the number of its failed keys has doubled")
+    func failedKeys() throws {
+        var voters = SimulatedVoters()
+        try voters.add("a@", .failed)
+        for count in 1...9 {
+            voters.jobs[0].failedKeyCount = count
+            voters.run(60)
+        }
+        #expect(voters.sent.map { $0.second / 60 + 1 } == [1, 2, 4, 8])
+    }
+
     @Test("A recovery is reported once, with a new ID, and only after a reported failure")
     func recovery() throws {
         var voters = SimulatedVoters()

@@ -21,6 +21,8 @@ package struct AlertPolicy: Sendable {
         package var silenceEnd: WallTime?
         /// The failures of a queue's tasks that `state` does not cover, oldest first.
         package var taskFailures: [TaskFailure] = []
+        /// The number of a template's keys that have failed.
+        package var failedKeyCount = 0
         /// The text with which an alert is resolved.
         package var recoveryReason = "recovered"
         /// The end of a past event that `alert` reports, which needs no delay.
@@ -267,6 +269,7 @@ package struct AlertPolicy: Sendable {
         let isWorse =
             [.gaveUp, .held].contains(alert.kind) && state?.kind != alert.kind.rawValue
             && job.spec.queue == nil
+            || job.failedKeyCount >= max(1, 2 * (state?.failedKeys ?? 0))
         // mutant c24EachTaskIsReported: false
         let hasNewTasks = !job.taskFailures.isEmpty
         // An escalation, a new task failure or event, and the end of a silence bypass the repeat interval.
@@ -285,7 +288,8 @@ package struct AlertPolicy: Sendable {
             relapses: isRelapse ? (job.state?.relapses ?? 0) + 1 : state?.relapses,
             reportedTasks: job.state?.reportedTasks,
             launchFailure: job.spec.queue == nil ? alert.launchFailure : taskCause,
-            failedToStart: alert.failedToStart ? true : nil)
+            failedToStart: alert.failedToStart ? true : nil,
+            failedKeys: job.failedKeyCount > 0 ? job.failedKeyCount : nil)
     }
 
     /// Returns the messages that the hosts agreed on but have not marked as sent.

@@ -32,6 +32,8 @@ package struct AlertState: Codable, Hashable, Sendable {
     package var failedToStart: Bool?
     /// Set if the failure was resolved by deleting the job.
     package var isDeleted: Bool?
+    /// The number of a template's keys that had failed, twice which is reported at once.
+    package var failedKeys: Int?
 }
 
 extension AlertState {

@@ -29,6 +29,11 @@ extension ClusterCache {
         var status = self.status(of: key, job.spec, alert, isHealthy: isHealthy)
         status.isWanted = job.isWanted || alert?.kind == .overdue
         status.isPaused = record.isPaused(at: time)
+        status.failedKeyCount = self.templateKeys[key]?.failed.count ?? 0
+        if record.isTemplate {
+            status.recoveryReason =
+                "no key is failing or refused now, but a forgotten one can fail again"
+        }
         if !status.isWanted { status.recoveryReason = "stopped" }
         return [status]
     }

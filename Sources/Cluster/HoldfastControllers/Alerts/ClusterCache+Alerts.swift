@@ -35,7 +35,9 @@ extension ClusterCache {
     package func alert(
         of key: Key, _ record: KeyRecord, at time: WallTime, afterFailures count: UInt32 = 1
     ) -> KeyAlert? {
-        if record.isTemplate { return self.alert(ofTemplate: key) }
+        if let limit = record.job?.spec.maxInstances {
+            return self.alert(ofTemplate: key, limit: limit)
+        }
         guard record.job?.spec.queue != nil else {
             var alert = record.alert(at: time, afterFailures: count)
             if alert?.kind == .waiting,

@@ -65,11 +65,14 @@ extension ClusterCache {
         return self.templateKeys[template]?.heldCount { record?.keepsRunning($0) != true } ?? 0
     }
 
-    /// Returns the alert of a stored template, which fails while one of its keys has failed.
-    func alert(ofTemplate template: Key) -> KeyAlert? {
-        guard let failed = self.templateKeys[template]?.failed, let key = failed.min(),
-            let last = self.keys[key]?.record.lastOutcome
-        else { return nil }
+    /// Returns the alert of a stored template, which fails while one of its keys has failed, or while it is full.
+    func alert(ofTemplate template: Key, limit: UInt32) -> KeyAlert? {
+        guard let index = self.templateKeys[template] else { return nil }
+        let failed = index.failed.map { (self.keys[$0]?.record.token ?? 0, $0) }
+        guard let key = failed.max(by: <)?.1, let last = self.keys[key]?.record.lastOutcome else {
+            let text = "refuses further keys, because it has its 'max_instances' of \(limit)"
+            return index.activeCount < limit ? nil : KeyAlert(.waiting, token: 0, host: nil, text)
+        }
         let others = failed.count > 1 ? " (and \(failed.count - 1) more failed)" : ""
         return KeyAlert(
             .failed, token: last.token, host: last.session.host,

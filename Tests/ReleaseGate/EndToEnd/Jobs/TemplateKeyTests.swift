@@ -30,6 +30,21 @@ extension EndToEndTests {
                 to: cluster.scratch.path + "/keys.yaml")
         }
 
+        @Test("C38: A template that is full raises an alert", .timeLimit(.minutes(5)))
+        func fullTemplate() throws {
+            try Cluster.runFormed(.init(size: 1, hasPorts: true)) { cluster in
+                try Self.write(version: 1, in: cluster)
+                try cluster.expectCommand(
+                    """
+                    sed -i 's|max_instances: 3|max_instances: 1, on_failure: [/bin/true]|' keys.yaml
+                    holdfast apply keys.yaml && echo | holdfast connect c@1
+                    """)
+                try cluster.retryUntilSuccess("holdfast alert list | grep 'refuses further keys'")
+                try cluster.expectCommand("holdfast restart c@")
+                try cluster.retryUntilSuccess("! holdfast alert list | grep refuses")
+            }
+        }
+
         @Test(
             "C38: Keys start for callers on a non-voter, and follow the commands for their template",
             .timeLimit(.minutes(5)))
