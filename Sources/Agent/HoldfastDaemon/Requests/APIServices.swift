@@ -31,7 +31,7 @@ package final class APIServices {
     package init(
         node: APILoopNodeClient, hostInfo: HostInfo,
         sequences: IDSequenceAllocatorClient,
-        processes: BoundProcessWatcher? = nil, restart: AgentReexec = AgentReexec()
+        processes: BoundProcessWatcher? = nil, restart: AgentReexec = AgentReexec(directory: nil) {}
     ) {
         let context = APIServiceContext(node: node, hostInfo: hostInfo)
         let waiters = KeyStateWaiters(context)

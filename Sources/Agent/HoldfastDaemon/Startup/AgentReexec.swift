@@ -6,9 +6,9 @@ package struct AgentReexec: Sendable {
     /// The data directory.
     ///
     /// It is `nil` only in tests, which never restart the agent.
-    var directory: String?
+    let directory: String?
     /// Re-executes the process after the pending API response has been sent.
-    var restart: @Sendable () -> Void = {}
+    let restart: @Sendable () -> Void
 
     var keys: HostKeyStore? { self.directory.map(HostKeyStore.init) }
 
