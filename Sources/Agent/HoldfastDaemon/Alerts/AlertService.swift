@@ -192,10 +192,7 @@ final class AlertService {
             let names = problems.map { $0.key(of: self.node.host).text }.joined(separator: ", ")
             return unknown("no cluster problem has this name", "use a name such as \(names)")
         }
-        self.node.request(.read(owner)) { response in
-            guard case .chosen(let record) = response else {
-                return onFailure(self.context.readFailure(summary, response))
-            }
+        self.context.read(owner, summary, onFailure) { record in
             if let job = record?.job { return body(job.spec) }
             if let lock = record?.lock { return onFailure(.isLock(summary, owner, lock)) }
             guard owner == ClusterAlerts.key else { return onFailure(self.context.unknownKey(key)) }

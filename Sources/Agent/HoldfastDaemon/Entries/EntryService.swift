@@ -310,42 +310,31 @@ final class EntryService {
         do throws(APIFailure) {
             if let host = targets.host { bindings.host = try self.session(of: host, entry) }
         } catch {
-            completion(.failure(error))
-            return
+            return completion(.failure(error))
         }
         guard let key = targets.key else {
-            completion(.success(bindings))
-            return
+            return completion(.success(bindings))
         }
-        self.node.request(.read(key)) { response in
-            guard case .chosen(let record) = response else {
-                completion(
-                    .failure(
-                        self.context.failure(
-                            "cannot bind '\(entry)' to '\(key)'", response,
-                            next: "restore the quorum and try again; nothing was written")))
-                return
-            }
+        self.context.read(key, "cannot bind '\(entry)' to '\(key)'", { completion(.failure($0)) }) {
+            record in
             let isHidden = targets.jobOwner?.owns(jobOf: record?.job?.spec.user) == false
             let holdings = isHidden ? [] : record?.holderTokens ?? []
             guard let token = holdings.first else {
-                completion(
+                return completion(
                     .failure(
                         Self.bindingError(
                             entry, "'\(key)' is not a running job or a held lock", status: 409,
                             next: "start the job or acquire the lock first; nothing was written",
                             exit: .badData)))
-                return
             }
             guard holdings.count == 1 else {
-                completion(
+                return completion(
                     .failure(
                         Self.bindingError(
                             entry, "lock '\(key)' has \(holdings.count) holders", status: 409,
                             next: "bind to a job, or to a lock with one holder; nothing was "
                                 + "written",
                             exit: .badData)))
-                return
             }
             bindings.key = EntryBoundKeyHolding(key: key, token: token)
             completion(.success(bindings))

@@ -15,10 +15,7 @@ extension JobService {
         _ completion: @escaping ReplyHandler<KeyDocument>
     ) -> Cancellation {
         let completion = CancellableReply(completion)
-        self.node.request(.read(key)) { response in
-            guard case .chosen(let record) = response else {
-                return completion(.failure(self.context.failure("cannot move '\(key)'", response)))
-            }
+        self.context.read(key, "cannot move '\(key)'", { completion(.failure($0)) }) { record in
             // A non-voter may not have cached the job's dependencies.
             self.context.requireCompleteCache("cannot move '\(key)'", { completion(.failure($0)) })
             {

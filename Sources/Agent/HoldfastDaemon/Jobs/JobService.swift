@@ -53,8 +53,7 @@ final class JobService {
             self.ensureCached(key, completion) {
                 let record = self.node.cache.keys[key]?.record
                 guard record?.isInUse == true || record?.awaitsCreation == true else {
-                    completion(.failure(self.context.unknownKey(key)))
-                    return
+                    return completion(.failure(self.context.unknownKey(key)))
                 }
                 completion(
                     .success(self.context.documentBuilder.describe(key, record, basis: .cached)))
@@ -118,8 +117,7 @@ final class JobService {
             return
         }
         guard let record, record.isInUse || record.awaitsCreation else {
-            completion(.failure(self.context.unknownKey(key)))
-            return
+            return completion(.failure(self.context.unknownKey(key)))
         }
         if record.isTemplate { return self.describeTemplate(key, completion) }
         if start, AutomaticJobChange.startForLookup.affects(record) {
@@ -365,10 +363,7 @@ final class JobService {
                 .failure(
                     APIFailure(status: 409, summary: summary, why: why, next: next, exit: exit)))
         }
-        self.node.request(.read(key)) { response in
-            guard case .chosen(let record) = response else {
-                return completion(.failure(self.context.readFailure(summary, response)))
-            }
+        self.context.read(key, summary, { completion(.failure($0)) }) { record in
             guard let record, record.isInUse else {
                 return completion(.failure(self.context.unknownKey(key)))
             }
@@ -377,7 +372,9 @@ final class JobService {
                     "the job has no schedule", "use 'holdfast restart' or a plain 'holdfast stop'",
                     .badData)
             }
-            guard let holder = record.holder, record.token == token else { return finish(response) }
+            guard let holder = record.holder, record.token == token else {
+                return finish(.chosen(record))
+            }
             guard let status = holder.status else {
                 return refuse("the run has no process yet", "try again in a moment", .temporary)
             }

@@ -54,8 +54,7 @@ final class KeyStateWaiters {
         guard !completion.isCancelled else { return }
         let document = self.context.documentBuilder.describe(key, record, basis: .consistent)
         guard let timeout, timeout > .zero, !isDone(document) else {
-            completion(.success(document))
-            return
+            return completion(.success(document))
         }
         if self.waiters.count >= Self.maxWaiters, let oldest = self.waiters.keys.min() {
             self.endWait(oldest)

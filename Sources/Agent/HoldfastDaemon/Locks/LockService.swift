@@ -231,11 +231,8 @@ final class LockService {
         }
         // The holding's client has disconnected, or an earlier agent granted the lock.
         if let owner = owner(in: self.node.cache.keys[key]?.record) { return check(owner) }
-        self.node.request(.read(key)) { response in
-            guard case .chosen(let record) = response else {
-                let summary = "cannot \(verb) the lock '\(key)'"
-                return completion(.failure(self.context.failure(summary, response)))
-            }
+        self.context.read(key, "cannot \(verb) the lock '\(key)'", { completion(.failure($0)) }) {
+            record in
             guard let owner = owner(in: record) else { return completion(.success(nil)) }
             check(owner)
         }
@@ -253,7 +250,7 @@ final class LockService {
         self.authorize("release", key, id: id, caller) { result in
             if case .failure(let failure) = result { return completion(.failure(failure)) }
             guard held.hold.isSingleProcess else {
-                completion(
+                return completion(
                     .failure(
                         APIFailure(
                             status: 409, summary: "cannot release the lock '\(key)'",
@@ -262,7 +259,6 @@ final class LockService {
                                 + "have exited",
                             next: "stop those processes; \(LockBreakHints.breakLock(key.text))",
                             exit: .badData)))
-                return
             }
             if abandonsWork, let nonce = Identifier128(id) {
                 self.node.send(.lock(.workAbandoned(key, nonce)))
@@ -525,12 +521,8 @@ final class LockService {
         _ completion: @escaping ReplyHandler<KeyDocument>
     ) -> Cancellation {
         let completion = CancellableReply(completion)
-        self.node.request(.read(key)) { response in
-            guard case .chosen(let record) = response else {
-                completion(
-                    .failure(self.context.failure("cannot break the lock '\(key)'", response)))
-                return
-            }
+        self.context.read(key, "cannot break the lock '\(key)'", { completion(.failure($0)) }) {
+            record in
             if record?.lock?.holders.contains(where: { $0.token == token }) == true {
                 auditor.record(AuditRecord("lock --break (token \(token))", key: key, .started))
             }
@@ -550,11 +542,8 @@ final class LockService {
         _ completion: @escaping ReplyHandler<KeyDocument>
     ) -> Cancellation {
         let completion = CancellableReply(completion)
-        self.node.request(.read(key)) { response in
-            guard case .chosen(let record) = response else {
-                let summary = "cannot clear the queue of the lock '\(key)'"
-                return completion(.failure(self.context.failure(summary, response)))
-            }
+        let summary = "cannot clear the queue of the lock '\(key)'"
+        self.context.read(key, summary, { completion(.failure($0)) }) { record in
             if record?.lock?.waiters.isEmpty == false {
                 auditor.record(AuditRecord("lock --break (waiters)", key: key, .started))
             }

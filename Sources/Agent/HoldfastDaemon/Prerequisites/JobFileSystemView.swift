@@ -39,7 +39,7 @@ final class JobFileSystemView {
                 missing = "/\(last)\(missing)"
             }
             let existing = "/" + names.joined(separator: "/")
-            if let resolved = Self.resolve(existing) {
+            if let resolved = CurrentProcess.realPath(existing) {
                 return self.isShared(
                     resolved == "/" && missing != "" ? missing : resolved + missing)
             }
@@ -60,12 +60,5 @@ final class JobFileSystemView {
             return !Self.sandboxedDirectories.contains(where: "\(path)/".hasPrefix)
         }
         return agent.location(of: path) == jobs.location(of: path)
-    }
-
-    /// Returns the path without symbolic links, or `nil` if it cannot be resolved.
-    static func resolve(_ path: String) -> String? {
-        guard let resolved = realpath(path, nil) else { return nil }
-        defer { free(resolved) }
-        return String(cString: resolved)
     }
 }

@@ -42,10 +42,10 @@ struct PrerequisiteInspector: Sendable {
         }
         func isOutside(_ path: String) -> Bool {
             guard !rules.directories.isEmpty, view.isVisible(path),
-                let resolved = JobFileSystemView.resolve(path)
+                let resolved = CurrentProcess.realPath(path)
             else { return false }
             return !rules.directories.contains { directory in
-                let root = JobFileSystemView.resolve(directory) ?? directory
+                let root = CurrentProcess.realPath(directory) ?? directory
                 return root == "/" || "\(resolved)/".hasPrefix("\(root)/")
             }
         }
@@ -61,9 +61,9 @@ struct PrerequisiteInspector: Sendable {
         case .program(let name, let searchPath, let directory):
             let lookup = ProgramPathResolver(searchPath: searchPath, directory: directory)
             guard !rules.isEmpty, let path = lookup.find(name).map(lookup.absolute),
-                let resolved = JobFileSystemView.resolve(path)
+                let resolved = CurrentProcess.realPath(path)
             else { return nil }
-            if rules.shells.contains(where: { JobFileSystemView.resolve($0) == resolved }) {
+            if rules.shells.contains(where: { CurrentProcess.realPath($0) == resolved }) {
                 return forbidden("the shell '\(name)'", by: "allow.shell")
             }
             return isOutside(path) ? forbidden("command '\(name)'", by: "allow.directories") : nil

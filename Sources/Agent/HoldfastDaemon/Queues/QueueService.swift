@@ -240,11 +240,8 @@ final class QueueService {
         if self.node.isCacheComplete, let spec = self.node.cache.keys[queue]?.record.queueSpec {
             return body(spec, false)
         }
-        self.node.request(.read(queue)) { response in
-            let summary = "cannot add a task to '\(queue)'"
-            guard case .chosen(let record) = response else {
-                return onFailure(self.context.readFailure(summary, response))
-            }
+        let summary = "cannot add a task to '\(queue)'"
+        self.context.read(queue, summary, onFailure) { record in
             if let spec = record?.queueSpec { return body(spec, false) }
             self.context.requireCompleteCache(
                 summary, reading: .tasks(of: queue), onFailure: onFailure

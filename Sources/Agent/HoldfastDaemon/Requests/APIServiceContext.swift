@@ -163,6 +163,17 @@ struct APIServiceContext {
             next: "check 'holdfast status', or run the command on a voter", exit: .unavailable)
     }
 
+    /// Reads the record of a key from a quorum.
+    func read(
+        _ key: Key, _ summary: String, _ onFailure: @escaping (APIFailure) -> Void,
+        _ body: @escaping (KeyRecord?) -> Void
+    ) {
+        self.node.request(.read(key)) {
+            if case .chosen(let record) = $0 { return body(record) }
+            onFailure(self.readFailure(summary, $0))
+        }
+    }
+
     /// Returns the error for a failed read, which has certainly changed nothing.
     func readFailure(_ summary: String, _ response: NodeResponse) -> APIFailure {
         self.failure(summary, response.asReadFailure)

@@ -95,11 +95,7 @@ final class RunControlService {
         wait: Duration?, _ completion: @escaping ReplyHandler<Outcome>
     ) {
         let summary = "cannot \(verb) '\(key)'"
-        self.context.node.request(.read(key)) { response in
-            guard case .chosen(let record) = response else {
-                // A read has no effect, so its outcome is never unknown.
-                return completion(.failure(self.context.readFailure(summary, response)))
-            }
+        self.context.read(key, summary, { completion(.failure($0)) }) { record in
             guard let record, record.isInUse else {
                 return completion(.failure(self.context.unknownKey(key)))
             }

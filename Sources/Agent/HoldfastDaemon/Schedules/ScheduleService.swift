@@ -94,8 +94,7 @@ final class ScheduleService {
         let next = "try again when the cluster has a quorum"
         self.listKeys(for: completion) { response in
             guard case .keys(let keys) = response else {
-                completion(.failure(self.context.failure(summary, response, next: next)))
-                return
+                return completion(.failure(self.context.failure(summary, response, next: next)))
             }
             let run = ScheduleAuditOperation(Array(keys), since: start, node: self.node) { result in
                 switch result {
@@ -219,8 +218,7 @@ final class ScheduleService {
             ScheduleTickDocumentBuilder(key, $0, self.node.cache, at: NodeDriver.now())
         }
         guard let timer = builder?.timer() else {
-            completion(.failure(Self.notScheduled(key)))
-            return
+            return completion(.failure(Self.notScheduled(key)))
         }
         completion(.success(timer))
     }
@@ -229,22 +227,12 @@ final class ScheduleService {
         _ key: Key, _ verb: String, _ completion: @escaping ReplyHandler<Document>,
         _ body: @escaping (ScheduleTickDocumentBuilder, KeyRecord) -> Result<Document, APIFailure>
     ) {
-        self.node.request(.read(key)) { response in
-            guard case .chosen(let record) = response else {
-                completion(
-                    .failure(
-                        self.context.failure(
-                            "cannot \(verb) '\(key)'", response,
-                            next: "try again when the cluster has a quorum")))
-                return
-            }
+        self.context.read(key, "cannot \(verb) '\(key)'", { completion(.failure($0)) }) { record in
             if let lock = record?.lock {
-                completion(.failure(.isLock("cannot \(verb) '\(key)'", key, lock)))
-                return
+                return completion(.failure(.isLock("cannot \(verb) '\(key)'", key, lock)))
             }
             guard let record, record.job != nil || record.schedule != nil else {
-                completion(.failure(self.context.unknownKey(key)))
-                return
+                return completion(.failure(self.context.unknownKey(key)))
             }
             self.node.earlierTicks(of: key, record) { failure, earlier in
                 if let failure {

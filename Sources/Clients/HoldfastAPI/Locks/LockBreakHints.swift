@@ -1,5 +1,3 @@
-import HoldfastCore
-
 /// Hints for error messages that tell an operator how to break a lock.
 package enum LockBreakHints {
     /// Returns the hint for a lock whose holders must be killed.

@@ -68,7 +68,7 @@ package struct TimeZoneRules: Hashable, Sendable {
     /// Returns the period of constant UTC offset that contains the given instant, in seconds since
     /// 1970.
     package func period(at second: Int64) -> TimeZonePeriod {
-        let index = self.transitions.partitionPoint { $0.second > second }
+        let index = self.transitions.dropSortedPrefix { $0.second <= second }.startIndex
         let before = index > 0 ? self.transitions[index - 1] : nil
         return TimeZonePeriod(
             start: before?.second ?? .min,
@@ -112,19 +112,5 @@ package struct TimeZoneRules: Hashable, Sendable {
             }
         }
         return result
-    }
-}
-
-extension Array {
-    /// Returns the index of the first element that satisfies the predicate, using binary search.
-    ///
-    /// All elements that satisfy it must come after those that do not.
-    fileprivate func partitionPoint(_ predicate: (Element) -> Bool) -> Int {
-        var (low, high) = (0, self.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if predicate(self[middle]) { high = middle } else { low = middle + 1 }
-        }
-        return low
     }
 }

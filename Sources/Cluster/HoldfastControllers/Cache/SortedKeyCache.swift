@@ -34,18 +34,3 @@ struct SortedKeyCache<Name: Comparable & Sendable>: Sendable {
         return self.sorted
     }
 }
-
-extension Array {
-    /// Returns the suffix that starts at the first element for which `isBefore` is false, using
-    /// binary search.
-    ///
-    /// The array must be partitioned so that all elements that satisfy `isBefore` come first.
-    package func dropSortedPrefix(while isBefore: (Element) -> Bool) -> ArraySlice<Element> {
-        var (low, high) = (0, self.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if isBefore(self[middle]) { low = middle + 1 } else { high = middle }
-        }
-        return self[low...]
-    }
-}

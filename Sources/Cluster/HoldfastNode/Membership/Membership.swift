@@ -305,11 +305,6 @@ struct Membership: Sendable {
 extension Array {
     /// Returns the index of the first element that does not precede `host`, in a sorted array.
     fileprivate func position(of host: HostName, by name: (Element) -> HostName) -> Int {
-        var (low, high) = (0, self.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if name(self[middle]) < host { low = middle + 1 } else { high = middle }
-        }
-        return low
+        self.dropSortedPrefix { name($0) < host }.startIndex
     }
 }

@@ -41,21 +41,7 @@ struct RecentRegisterWriteJournal: Sendable {
     /// later.
     func registers(after write: UInt64) -> [RegisterID]? {
         guard let start = self.start, write >= start else { return nil }
-        let first = self.entries.partitioningIndex { $0.write > write }
+        let first = self.entries.dropSortedPrefix { $0.write <= write }.startIndex
         return Set(self.entries[first...].map(\.register)).sorted()
-    }
-}
-
-extension Array {
-    /// Returns the first index whose element satisfies the predicate, by binary search.
-    ///
-    /// All later elements must satisfy it too.
-    fileprivate func partitioningIndex(where isAfter: (Element) -> Bool) -> Int {
-        var (low, high) = (0, self.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if isAfter(self[middle]) { high = middle } else { low = middle + 1 }
-        }
-        return low
     }
 }

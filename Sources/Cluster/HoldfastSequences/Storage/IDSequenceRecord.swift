@@ -1,5 +1,4 @@
 import HoldfastCore
-import HoldfastPaxos
 
 /// A host's durable state for one sequence.
 struct IDSequenceRecord: Hashable, Sendable {

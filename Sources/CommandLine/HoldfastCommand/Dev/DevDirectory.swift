@@ -229,13 +229,7 @@ struct DevDirectory {
     }
 
     private static func createHostDirectories(_ directory: String) throws(CommandFailure) {
-        for path in [directory, directory + "/logs"] {
-            guard mkdir(path, 0o755) == 0 || errno == EEXIST else {
-                throw .system(
-                    "cannot create \(path)", next: "use another --directory",
-                    exitStatus: .cannotCreate)
-            }
-        }
+        for path in [directory, directory + "/logs"] { _ = try Self.create(path) }
     }
 
     /// Writes a file through a temporary file and a rename, so that a killed process cannot leave

@@ -1,6 +1,7 @@
 internal import Glibc
 internal import HoldfastAPI
 internal import HoldfastCore
+internal import HoldfastLinux
 
 /// The paths of the `holdfast`, `holdfastd` and `holdfast-guard` executables that a development
 /// cluster uses.
@@ -14,12 +15,10 @@ struct DevExecutables {
     ///
     /// - Throws: `CommandFailure` if an executable is missing.
     static func find() throws(CommandFailure) -> DevExecutables {
-        guard let cliPath = realpath("/proc/self/exe", nil) else {
+        guard let path = CurrentProcess.realPath("/proc/self/exe") else {
             throw .system(
                 "cannot locate the holdfast executable", next: "mount /proc", exitStatus: .system)
         }
-        defer { free(cliPath) }
-        let path = String(cString: cliPath)
         let cliDirectory = path.prefix(upTo: path.lastIndex(of: "/") ?? path.startIndex)
         let packaged =
             cliDirectory.hasSuffix("/bin") ? cliDirectory.dropLast(3) + "sbin" : cliDirectory
@@ -57,12 +56,9 @@ struct DevExecutables {
     /// its full path.
     var commandWord: String {
         let path = getenv("PATH").map { String(cString: $0) } ?? ""
-        for directory in path.split(separator: ":") {
-            guard let found = realpath("\(directory)/holdfast", nil) else { continue }
-            defer { free(found) }
-            return String(cString: found) == self.cli
-                ? "holdfast" : TerminalSanitizer.shellQuote(self.cli)
+        let found = path.split(separator: ":").lazy.compactMap {
+            CurrentProcess.realPath("\($0)/holdfast")
         }
-        return TerminalSanitizer.shellQuote(self.cli)
+        return found.first == self.cli ? "holdfast" : TerminalSanitizer.shellQuote(self.cli)
     }
 }

@@ -1,4 +1,3 @@
-import HoldfastCore
 import HoldfastGuardCore
 import HoldfastLinux
 
