@@ -81,11 +81,6 @@ struct KeyDocumentBuilder {
         let obstacles = self.cache.restartObstacles(ofRunning: key, record)
         document.blockedBy = obstacles.isEmpty ? nil : obstacles.map(\.key.text)
         document.warning = obstacles.first?.obstacleText ?? self.warning(record)
-        if let limit = record.job?.spec.maxInstances,
-            self.cache.templateKeys[key]?.activeCount ?? 0 >= limit
-        {
-            document.warning = "new keys are refused, because 'max_instances' is \(limit)"
-        }
         document.move = self.move(key, record)
         if let move = document.move, move.state == .failed, record.move?.drain != nil,
             state == .running,

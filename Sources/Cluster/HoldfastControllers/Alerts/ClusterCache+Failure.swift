@@ -56,6 +56,7 @@ extension ClusterCache {
         else { return nil }
         switch alert.kind {
         case .gaveUp, .failed, .held, .overdue: return alert
+        case .waiting where record.isTemplate: return alert
         case .restarting:
             return record.holder?.isReady == true && record.restarts <= 1 ? nil : alert
         case .lost:

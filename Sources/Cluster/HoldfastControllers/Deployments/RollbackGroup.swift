@@ -157,12 +157,13 @@ package struct RollbackGroup {
                 let old = byCommand[new.spec.unversionedCommand]?.first(where: {
                     $0.target.set == set && $0.key.template ?? $0.key != key.template ?? key
                 }),
-                !Self(of: key, cache, at: now).exists(before: old.base ?? 0)
+                let last = Self(of: old.key, cache, at: now).revisions(of: old.key).first,
+                !Self(of: key, cache, at: now).exists(before: last.position + 1)
             else { continue }
             throw Refusal(
                 why: "'\(old.key)' would run beside '\(key)', which has its command",
                 next:
-                    "apply the earlier jobs file with --prune, or first run 'holdfast delete \(shell: key)'",
+                    "apply the jobs file that you want with --prune, or first run 'holdfast delete \(shell: key)'",
                 isMissing: false)
         }
     }

@@ -70,7 +70,7 @@ extension ClusterCache {
         guard let index = self.templateKeys[template] else { return nil }
         let failed = index.failed.map { (self.keys[$0]?.record.token ?? 0, $0) }
         guard let key = failed.max(by: <)?.1, let last = self.keys[key]?.record.lastOutcome else {
-            let text = "refuses further keys, because it has its 'max_instances' of \(limit)"
+            let text = "new keys are refused, because 'max_instances' is \(limit)"
             return index.activeCount < limit ? nil : KeyAlert(.waiting, token: 0, host: nil, text)
         }
         let others = failed.count > 1 ? " (and \(failed.count - 1) more failed)" : ""

@@ -198,9 +198,11 @@ extension JobSpec {
     package var unversionedCommand: [Substring] {
         let image = self.container?.image.split(separator: "/").last?.prefix { !":@".contains($0) }
         let words = (self.container?.command ?? self.command).flatMap { $0.split(separator: " ") }
+        // A word with a colon may name a host.
+        let paths = words.map { $0.contains(":") ? [$0] : $0.split(separator: "/") }
         return [image ?? ""]
-            + words.map { $0.split(separator: "/") }.flatMap { path in
-                path.dropLast().filter { !$0.contains(where: \.isNumber) } + path.suffix(1)
+            + paths.flatMap {
+                $0.dropLast().filter { !$0.contains(where: \.isNumber) } + $0.suffix(1)
             }
     }
 

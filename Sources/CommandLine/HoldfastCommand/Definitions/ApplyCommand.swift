@@ -43,7 +43,7 @@ struct ApplyCommand: ParsableCommand {
                   even if it was reverted. Or the deployment was superseded.
               64  A deletion or a replacement needs confirmation.
               65  The jobs file is invalid or unreadable, or a renamed job would
-                  run twice or not at all.
+                  run twice.
               69  There is no quorum, or the agent is unreachable.
               75  The outcome is unknown. See 'holdfast status'.
 
@@ -148,7 +148,9 @@ struct ApplyCommand: ParsableCommand {
         }
     }
 
-    /// Starts the old jobs again if none of the new ones exists, and otherwise says that they stay stopped.
+    /// Starts the old jobs of a failed deployment again if none of the new ones exists.
+    ///
+    /// Otherwise it completes the renames, because the earlier file would not start a stopped job.
     private static func restore(
         _ renames: [JobsFileComparison.Rename], isSettled: Bool, _ client: HoldfastClient
     ) {
@@ -164,13 +166,19 @@ struct ApplyCommand: ParsableCommand {
             }
         for rename in renames {
             let key = rename.old.key
-            let isStarted = mayStart && (try? client.send(EndpointRequest(.startJob, key))) != nil
-            Output.error(
-                TerminalSanitizer.sanitize(
-                    isStarted
-                        ? "holdfast: '\(key)' was started again"
-                        : "warning: '\(key)' may be stopped; start it only if '\(rename.new)' does not exist"
-                ))
+            // A later deployment can have declared the job again.
+            let old = isSettled ? try? client.wait { try await $0.describe(key) } : nil
+            let mayDelete =
+                old?.phase == .stopped && old?.revision == rename.old.revision
+                && old?.deployment == nil
+            let request = EndpointRequest(mayStart ? .startJob : .deleteJob, key)
+            let text =
+                !mayStart && !mayDelete || (try? client.send(request)) == nil
+                ? "warning: '\(key)' may be stopped; start it only if '\(rename.new)' does not exist"
+                : mayStart
+                    ? "holdfast: '\(key)' was started again"
+                    : "holdfast: '\(key)' was deleted; to take the rename back, apply the earlier file with --prune"
+            Output.error(TerminalSanitizer.sanitize(text))
         }
     }
 

@@ -22,8 +22,6 @@ struct JobsFileComparison {
     /// The jobs of other files that would get another definition.
     private(set) var takeovers: [KeyDocument] = []
     private var warnings: [String] = []
-    /// A stopped job that the files declare instead of a running one with its command.
-    private var stoppedSuccessor: Rename?
 
     /// Compares the files with `keys`, which are all keys of the cluster with their definitions.
     init(_ inputs: JobsFileInputs, _ file: JobsFile, among keys: [KeyDocument]) {
@@ -80,15 +78,14 @@ struct JobsFileComparison {
                     ? spec?.identifyingCommand != job.spec.identifyingCommand : spec != job.spec
                 if isChanged, document.set != nil, !ownSets.contains(document.set) {
                     self.takeovers.append(document)
-                } else if spec == job.spec, document.desiredState == .stopped,
-                    job.spec.start == .automatic
+                } else if document.desiredState == .stopped, job.spec.start == .automatic,
+                    spec?.start == .automatic
                 {
-                    if let twin = predecessors.first(where: { $0.value.document.mayRun }) {
-                        self.stoppedSuccessor = Rename(old: twin.value.document, new: job.key)
-                    }
+                    let twin = predecessors.first { $0.value.document.mayRun }
                     self.warnings.append(
-                        "'\(job.key)' is stopped, and stays so until you run 'holdfast start \(shell: job.key)'"
-                    )
+                        "'\(job.key)' is stopped, and stays so until you "
+                            + (twin.map { "delete '\($0.key)', which has its command, and " } ?? "")
+                            + "run 'holdfast start \(shell: job.key)'")
                 }
                 if spec?.alertHooks.onFailure.isEmpty == false,
                     job.spec.alertHooks.onFailure.isEmpty, document.set != inputs.sets[job.file]
@@ -136,19 +133,10 @@ struct JobsFileComparison {
         }
     }
 
-    /// Returns why the files cannot be applied without running a renamed job twice or not at all, or `nil` if they can.
+    /// Returns why the files cannot be applied without running a renamed job twice, or `nil` if they can.
     ///
     /// They can if `plan` deletes the old job, which `apply` then stops first.
     func renameFailure(_ plan: JobRemovalPlan, _ inputs: JobsFileInputs) -> CommandFailure? {
-        if let rename = self.stoppedSuccessor {
-            return CommandFailure(
-                summary: "'\(rename.new)' is stopped, and cannot replace '\(rename.old.key)'",
-                why:
-                    "they have the same command, as after a rename that has failed; nothing was changed",
-                next:
-                    "run 'holdfast delete \(shell: rename.old.key)', this command, and 'holdfast start \(shell: rename.new)'",
-                exitStatus: .badData)
-        }
         let deleted = Set(plan.deleted.map(\.key))
         // The new job cannot be declared while the old one has its port or address.
         func isExclusive(_ job: KeyDocument) -> Bool { job.port != nil || job.address != nil }

@@ -97,7 +97,7 @@ extension HoldfastClient {
         }
         guard elapsed >= Self.progressDelay, let reason = document.reason else { return nil }
         if document.waitingFor != nil { return "\(key) is \(reason)" }
-        if document.waitCause == .noMatchingHost { return "\(key) cannot start: \(reason)" }
+        if document.phase == .pending { return "\(key) is pending: \(reason)" }
         guard document.phase == .starting, let host = document.host else { return nil }
         return "\(key) is starting on \(host): \(reason)"
     }

@@ -182,21 +182,28 @@ final class DeploymentTests {
         try self.run("apply a.yaml")
         try self.write("a.yaml", jobs: "{new: {command: [/opt/shop/1.1/run]}}")
         #expect(try self.run("apply a.yaml", status: 65).contains("'new' would run beside 'old'"))
-        try self.write("a.yaml", jobs: "{new: {command: [/opt/blog/1.1/run]}}")
-        try self.run("apply a.yaml")
+        for job in [
+            "new: {command: [/opt/blog/1.1/run]}", "a: {command: [/a, 'db://h1/x']}",
+            "b: {command: [/a, 'db://h2/x']}",
+        ] {
+            try self.write("a.yaml", jobs: "{\(job)}")
+            try self.run("apply a.yaml")
+        }
     }
 
-    @Test(
-        "The earlier file does not pass for a success while a failed rename has left its job stopped"
-    )
+    @Test("After a rename has failed, the earlier file brings all instances back")
     func failedRename() throws {
-        try self.write("a.yaml", jobs: "{old: {start: automatic}}")
+        let old = "{old@: {start: automatic, instances: 2}}"
+        try self.write("a.yaml", jobs: old)
         try self.run("apply a.yaml --min-healthy-time 0s")
         try self.write("a.yaml", jobs: "{new: {start: automatic, hosts: {require: {gpu: x}}}}")
         try self.run("apply a.yaml --prune --yes --timeout 0.1s", status: 1)
-        try self.write("a.yaml", jobs: "{old: {start: automatic}}")
-        #expect(try self.run("apply a.yaml --prune --yes", status: 65).contains("'old' is stopped"))
-        for line in ["delete new", "apply a.yaml --prune --yes", "start old"] { try self.run(line) }
+        #expect(try self.run("undo old@", status: 1).contains("would run beside 'new'"))
+        try self.write("a.yaml", jobs: old)
+        #expect(
+            try !self.run("apply a.yaml --prune --yes --min-healthy-time 0s").contains(
+                "stays stopped"))
+        #expect(try self.keys() == ["old@1", "old@2"])
     }
 
     @Test("A job that loses its alert command by moving to another file is named")

@@ -39,9 +39,11 @@ extension EndToEndTests {
                     sed -i 's|max_instances: 3|max_instances: 1, on_failure: [/bin/true]|' keys.yaml
                     holdfast apply keys.yaml && echo | holdfast connect c@1
                     """)
-                try cluster.retryUntilSuccess("holdfast alert list | grep 'refuses further keys'")
+                try cluster.retryUntilSuccess("holdfast alert list | grep 'new keys are refused'")
+                try cluster.expectCommand(
+                    "holdfast ps --failed", status: 1, prints: "keys are refused")
                 try cluster.expectCommand("holdfast restart c@")
-                try cluster.retryUntilSuccess("! holdfast alert list | grep refuses")
+                try cluster.retryUntilSuccess("! holdfast alert list | grep 'keys are refused'")
             }
         }
 

@@ -45,6 +45,9 @@ extension EndToEndTests {
                     "holdfast show web", at: joiner, status: 3, prints: "on hold")
                 try cluster.expectCommand(
                     "holdfast backup b 2>&1", at: new, status: 73, prints: "on hold")
+                try cluster.expectCommand(
+                    "holdfast start web --timeout 6s 2>&1", at: new, status: 3,
+                    prints: "web is pending: the restored cluster is on hold")
                 try cluster.expectCommand("holdfast backup c 2>&1", at: new, prints: "on hold")
                 try cluster.expectCommand("holdfast run-now tick 2>&1", at: new, prints: "on hold")
                 try cluster.expectCommand(
