@@ -129,6 +129,9 @@ def test_run_waits_for_stopping_process(holdfast_client: holdfast.Client) -> Non
     spec = {"shell": "trap '' TERM; exec sleep 60", "ready": {"after": "200ms"}, "stop": {"grace": "2s"}}
     first = holdfast_client.run("slow", spec)
     assert not holdfast_client.stop("slow", 0)
+    with pytest.raises(holdfast.Conflict, match="stopped"):
+        holdfast_client.run("slow", spec)
+    holdfast_client.delete_job("slow")
     second = holdfast_client.run("slow", spec)
     assert second.token > first.token
     with concurrent.futures.ThreadPoolExecutor() as pool:
@@ -148,11 +151,12 @@ def test_run_notices_deletion(holdfast_client: holdfast.Client) -> None:
             location.result()
 
 
-def test_run_reports_port_conflict(holdfast_client: holdfast.Client) -> None:
+def test_run_connects_despite_port_conflict(holdfast_client: holdfast.Client) -> None:
     with socket.create_server(("0.0.0.0", 0)) as other:
         spec = {"shell": f"exec {sys.executable} -m http.server -b 127.0.0.1 $PORT", "port": other.getsockname()[1]}
-        with pytest.raises(holdfast.NotReady, match="cannot listen"):
-            holdfast_client.run("blocked", spec)
+        with holdfast_client.run("blocked", spec).connect(30) as connection:
+            connection.sendall(b"HEAD / HTTP/1.0\r\n\r\n")
+            assert connection.recv(12) == b"HTTP/1.0 200"
 
 
 def test_run_keeps_restart_delay(holdfast_client: holdfast.Client, tmp_path: pathlib.Path) -> None:

@@ -110,7 +110,8 @@ class Client:
         try:
             return connect_by_key(self.socket, key, timeout)
         except Error as error:
-            raise as_connection_error(type(error))(str(error)) from error.__cause__
+            kind: type = type(error)
+            raise as_connection_error(kind)(str(error)) from error.__cause__
 
     def stop(self, key: str, timeout: float = 30) -> bool:
         """Stops a job, and returns whether it has exited within `timeout`. Raises `NotFound`."""

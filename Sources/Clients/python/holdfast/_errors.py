@@ -75,6 +75,6 @@ def from_document(document: dict[str, Any], status: int | None = None) -> Error:
 
 
 @functools.cache
-def as_connection_error(kind: type[Error]) -> type[Error]:
+def as_connection_error(kind: type) -> type[Error]:
     """Returns a subclass of an error that code for sockets also catches."""
     return type(kind.__name__, (kind, ConnectionError), {"__module__": kind.__module__})
