@@ -302,7 +302,13 @@ package struct RegisterChangeBatcher {
         let result = change.apply(
             to: record, counter: self.ballot.counter, isClosed: isClosed)
         switch result {
-        case .keep(let refusal): return .refused(.key(refusal))
+        case .keep(let refusal):
+            // P9 °: a later deployment may have replaced the mark of an earlier attempt.
+            guard case .deploy = change, refusal != .already, let first = pending.firstProposed,
+                let found = self.found, found.ballot >= first
+            else { return .refused(.key(refusal)) }
+            self.indeterminate.append(pending.id)
+            return .deferred
         case .needsCounter(let above):
             self.needsCounterAbove = above
             return .deferred

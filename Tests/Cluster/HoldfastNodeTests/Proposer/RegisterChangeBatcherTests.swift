@@ -146,6 +146,22 @@ struct RegisterChangeBatcherTests {
         #expect(older.indeterminate.isEmpty)
     }
 
+    @Test("P9 °: A deployment's retry is unknown if a later one may have replaced its mark")
+    func replacedMarkIsUnknown() {
+        var record = self.declared
+        record.mark = DeploymentMark(4, .keep)
+        let stage = KeyRecordChange.deploy(
+            DeploymentStep(3, .stage(.restart, .init())), at: WallTime(milliseconds: 0))
+        for (found, decision) in [
+            (40, RegisterChangeBatcher.Decision.deferred), (39, .refused(.key(.conflict))),
+        ] {
+            var batcher = self.makeBatcher(record, found: UInt64(found))
+            #expect(
+                batcher.add(Self.pending(stage, firstProposed: 40), isClosed: { _ in false })
+                    == decision)
+        }
+    }
+
     @Test("P9 °: A retried run-now is unknown if its first attempt may have started the run")
     func retriedRunNowIsUnknown() throws {
         let schedule = KeyRecordChange.schedule(
