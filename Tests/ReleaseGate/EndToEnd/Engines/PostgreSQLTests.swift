@@ -287,13 +287,14 @@ extension EndToEndTests {
             try Cluster.runFormed(.init(size: 2, postgresql: .init())) { cluster in
                 MonotonicClock.sleep(cluster.leaseSeconds)
                 let database = try #require(cluster.postgresql)
-                // From the revocation of the invitations on, every commit fails.
+                // After the revocation of the invitations, every commit fails.
                 try database.run(
                     "CREATE SEQUENCE public.began; GRANT ALL ON public.began TO PUBLIC",
                     """
                     CREATE FUNCTION public.refuse() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN
-                    IF TG_OP = $$INSERT$$ THEN PERFORM nextval($$public.began$$); END IF;
-                    IF (SELECT is_called FROM public.began) THEN RAISE query_canceled; END IF;
+                    IF (SELECT is_called AND last_value <> txid_current() FROM public.began)
+                    THEN RAISE query_canceled; END IF;
+                    IF TG_OP = $$INSERT$$ THEN PERFORM setval($$public.began$$, txid_current()); END IF;
                     RETURN NULL; END'
                     """,
                     "CREATE TRIGGER refuse AFTER INSERT ON holdfast.holdfast_rows "

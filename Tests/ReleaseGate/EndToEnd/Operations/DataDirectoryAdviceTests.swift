@@ -432,6 +432,8 @@ extension EndToEndTests {
                 try host.restartAgent()
                 try cluster.waitUntilServing()
 
+                // An agent outside a cluster ends an earlier session by itself if that has no runs.
+                try cluster.expectCommand("holdfast run job -- sleep 1000")
                 host.killAgent()
                 try cluster.expectCommand(reset)
                 try host.restartAgent()
