@@ -38,10 +38,14 @@ struct JobRoundTripTests {
             var spec = generator.job()
             let padding = number % 2 == 0 || spec.queue != nil ? 1 : Limits.keyBytes - 4
             // Only the instances of a service can be spread.
-            let isSpread = number % 3 == 0 && spec.queue == nil && spec.schedule == nil
+            let isTemplate = spec.maxInstances != nil
+            let isSpread =
+                number % 3 == 0 && spec.queue == nil && spec.schedule == nil && !isTemplate
             if isSpread { spec.placement.spread = number % 2 == 0 ? .host : .zone }
             let key = key(
-                String(repeating: "k", count: padding) + (isSpread ? "@" : "k") + "\(100 + number)")
+                String(repeating: "k", count: padding)
+                    + (isTemplate ? "\(100 + number)@" : (isSpread ? "@" : "k") + "\(100 + number)")
+            )
             let checked = try? JobsFile.parse(text: JobsFile.serialize([(key, spec)]), file: "f")
             let json = try JSON.encode(JobDocument(spec))
             let applied = try? JSON.decode(JobDocument.self, from: json).spec(of: key)
@@ -117,7 +121,7 @@ struct JobRoundTripTests {
     private func runOnce(_ jobs: Jobs, _ cluster: inout TestCluster, at host: HostName) throws {
         for (key, spec) in jobs {
             try self.change(key, .start, &cluster, at: host)
-            if spec.queue == nil, spec.placement.isUnrestricted, spec.dependencies.isEmpty {
+            if spec.hasOwnProcess, spec.placement.isUnrestricted, spec.dependencies.isEmpty {
                 if spec.schedule != nil {
                     try self.change(key, .schedule(.runNow(at: nil)), &cluster, at: host)
                 }

@@ -109,6 +109,13 @@ struct JobGenerator {
         spec.command =
             self.oneIn(4)
             ? ["/bin/sh", "-c", self.text(bytes)] : self.command(bytes, limit: Limits.argumentCount)
+        if self.count.isMultiple(of: 5) { spec.alertHooks.failureCount = 3 }
+        guard !self.count.isMultiple(of: 7) else {
+            let template = "version: 1\njobs: {c@: {command: [w], max_instances: 9, port: {}}}"
+            let parsed = try? JobsFile.parse(text: template, file: "f").jobs[0].spec
+            (spec.maxInstances, spec.port) = (parsed?.maxInstances, parsed?.port)
+            return spec
+        }
         if self.oneIn(3) {
             spec.schedule = self.schedule()
             spec.orphanPolicy = self.oneIn(2) ? .stop : nil
