@@ -161,7 +161,8 @@ struct FuzzTarget: Sendable {
         FuzzTarget(name: "configuration") { try ClusterConfiguration(bytes: $0).bytes }
             .seeded(by: "configuration"),
         .decodeOnly("backup", Self.backup).seeded(by: "backup") { sections in
-            let bodies = [Array(sections[0].dropFirst(BackupFile.magic.count + 8))] + sections[1...]
+            let bodies =
+                [Array(sections[0].dropFirst(BackupFile.magic.count + 8))] + sections[1...2]
             return [bodies.flatMap { $0.prefix(2) + $0.dropFirst(5).dropLast(4) }]
         },
         .decodeOnly("rows of numbers") { bytes in
