@@ -32,7 +32,7 @@ package struct AlertState: Codable, Hashable, Sendable {
     package var failedToStart: Bool?
     /// Set if the failure was resolved by deleting the job.
     package var isDeleted: Bool?
-    /// The number of a template's keys that had failed, twice which is reported at once.
+    /// The number of a template's failed keys, which is reported again as soon as it doubles.
     package var failedKeys: Int?
 }
 
