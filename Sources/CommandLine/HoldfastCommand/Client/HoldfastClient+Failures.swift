@@ -78,14 +78,14 @@ extension APIFailure {
 }
 
 extension HoldfastClient {
-    /// Returns the problems that `status` shows, or none if it fails.
-    func problems(checksJobs: Bool = false) -> [ClusterProblemDocument] {
-        (try? self.send(EndpointRequest(.status).with(.checkJobs, checksJobs)))?.problems ?? []
+    /// Returns the problems that `status` shows.
+    func problems(checksJobs: Bool = false) throws -> [ClusterProblemDocument] {
+        try self.send(EndpointRequest(.status).with(.checkJobs, checksJobs)).problems
     }
 
-    /// Warns if the cluster is on hold, so that the requested work does not start.
+    /// Warns that the requested work will not start, if the cluster is on hold.
     func warnOfHold() {
-        guard let hold = self.problems().first(where: { $0.kind == .onHold }) else { return }
+        guard let hold = try? self.problems().first(where: { $0.kind == .onHold }) else { return }
         Output.error(TerminalSanitizer.sanitize("warning: \(hold.text); see 'holdfast status'"))
     }
 }

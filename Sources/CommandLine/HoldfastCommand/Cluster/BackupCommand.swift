@@ -52,12 +52,15 @@ struct BackupCommand: ParsableCommand {
             }
             let backup = try client.run { try await $0.backup { Output.write($0) } }
             Output.error(Self.summary(backup, "standard output"))
-            return Self.warn(of: client.problems(checksJobs: true))
+            return Self.warn(of: (try? client.problems(checksJobs: true)) ?? [])
         }
         let file = try AtomicFileWriter(self.file)
         let backup = try client.run { try await $0.backup { try file.write($0) } }
-        let problems = client.problems(checksJobs: true)
-        if let problem = problems.first(where: Self.mayBeOutdated), access(self.file, F_OK) == 0 {
+        let problems = Result { try client.problems(checksJobs: true) }
+        // A cluster whose state is unknown replaces no file either.
+        if access(self.file, F_OK) == 0,
+            let problem = try problems.get().first(where: Self.mayBeOutdated)
+        {
             throw CommandFailure(
                 summary: "will not replace \(self.file), which may have newer data",
                 why: problem.text, next: "see 'holdfast status', or specify a new file",
@@ -65,7 +68,7 @@ struct BackupCommand: ParsableCommand {
         }
         try file.commit()
         Output.line(Self.summary(backup, TerminalSanitizer.shellQuote(self.file)))
-        Self.warn(of: problems)
+        Self.warn(of: (try? problems.get()) ?? [])
     }
 
     private static func mayBeOutdated(_ problem: ClusterProblemDocument) -> Bool {
