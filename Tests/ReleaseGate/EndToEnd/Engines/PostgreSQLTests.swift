@@ -287,20 +287,18 @@ extension EndToEndTests {
             try Cluster.runFormed(.init(size: 2, postgresql: .init())) { cluster in
                 MonotonicClock.sleep(cluster.leaseSeconds)
                 let database = try #require(cluster.postgresql)
-                // After the revocation of the invitations, every commit fails.
+                // Only the removal fails, which follows the revocation of the invitations. If an earlier
+                // commit failed, such as one of the standby's takeover, the removal would never be sent.
                 try database.run(
-                    "CREATE SEQUENCE public.began; GRANT ALL ON public.began TO PUBLIC",
                     """
                     CREATE FUNCTION public.refuse() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN
-                    IF (SELECT is_called AND last_value <> txid_current() FROM public.began)
+                    IF EXISTS (SELECT FROM holdfast.holdfast_rows WHERE key LIKE $$%/revocation$$)
                     THEN RAISE query_canceled; END IF;
-                    IF TG_OP = $$INSERT$$ THEN PERFORM setval($$public.began$$, txid_current()); END IF;
                     RETURN NULL; END'
                     """,
-                    "CREATE TRIGGER refuse AFTER INSERT ON holdfast.holdfast_rows "
-                        + "FOR EACH ROW EXECUTE FUNCTION public.refuse()",
-                    "CREATE TRIGGER refuse AFTER UPDATE ON holdfast.holdfast_heads "
-                        + "FOR EACH ROW EXECUTE FUNCTION public.refuse()")
+                    "CREATE TRIGGER refuse AFTER UPDATE ON holdfast.holdfast_rows "
+                        + "FOR EACH ROW WHEN (NEW.key = '.hosts/h1') EXECUTE FUNCTION public.refuse()"
+                )
                 try cluster.expectCommand(
                     "holdfast leave 2>&1; test $? = 75", at: cluster.hosts[0],
                     prints: "it may have been removed")
