@@ -3,6 +3,8 @@ internal import Glibc
 internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
+internal import HoldfastSystem
+internal import SystemPackage
 
 /// `holdfast backup`: writes a consistent snapshot of the cluster's data to a file.
 struct BackupCommand: ParsableCommand {
@@ -22,8 +24,8 @@ struct BackupCommand: ParsableCommand {
             EXIT STATUS:
               0   The backup is complete.
               69  There is no quorum, or the agent is unreachable.
-              73  The file cannot be created. Or it exists, and the cluster is on hold
-                  or has found a second cluster.
+              73  The file cannot be created or safely replaced. A cluster that is on
+                  hold, or has found a second cluster, replaces no file.
               74  The file cannot be written.
               77  Permission denied.
 
@@ -35,7 +37,7 @@ struct BackupCommand: ParsableCommand {
     @Argument(
         help: """
             The output file, or '-' for standard output. An existing file is replaced only \
-            when the backup is complete.
+            when the backup is complete. Another cluster's backup is kept under a new name.
             """,
         completion: .file())
     var file: String
@@ -66,9 +68,43 @@ struct BackupCommand: ParsableCommand {
                 why: problem.text, next: "see 'holdfast status', or specify a new file",
                 exitStatus: .cannotCreate)
         }
+        try self.keepBackup(unlessFrom: backup.clusterID)
         try file.commit()
         Output.line(Self.summary(backup, TerminalSanitizer.shellQuote(self.file)))
         Self.warn(of: (try? problems.get()) ?? [])
+    }
+
+    /// Renames the existing file if it is a backup that may be from another cluster than `cluster`.
+    ///
+    /// Otherwise the nightly backup of a cluster that was rebuilt empty would destroy the only copy
+    /// of the old data. A refusal would instead end the nightly backups after every restore.
+    private func keepBackup(unlessFrom cluster: ClusterID?) throws(CommandFailure) {
+        let kept = "\(self.file).old-\(String(UInt32.random(in: 1 << 28 ... .max), radix: 16))"
+        do throws(Errno) {
+            let start = try FileDescriptor.withFile(self.file, .readOnly, .nonBlocking) {
+                try $0.read(upTo: BackupInput.chunkBytes, at: 0)
+            }
+            var reader = BackupReader()
+            do throws(BackupReadError) {
+                _ = try reader.append(start)
+                try reader.finish()
+            } catch {
+                // A damaged backup, or one of another format, may still be the only copy.
+                guard error.cause != .notABackup else { return }
+            }
+            guard reader.header?.cluster != cluster else { return }
+            try Errno.check(rename(self.file, kept))
+        } catch {
+            guard error != .noSuchFileOrDirectory else { return }
+            throw .system(
+                "cannot read or rename \(self.file), which may be the backup of another cluster",
+                cause: error, next: "move that file elsewhere, or specify a new one",
+                exitStatus: .cannotCreate)
+        }
+        Output.error(
+            TerminalSanitizer.sanitize(
+                "warning: \(self.file) may be from an earlier or different cluster, so it is kept "
+                    + "as \(kept)"))
     }
 
     private static func mayBeOutdated(_ problem: ClusterProblemDocument) -> Bool {

@@ -18,7 +18,7 @@ final class BackupInput {
     private(set) var holds: [RecoveryHoldDocument] = []
 
     /// The number of bytes that are read and uploaded at a time.
-    private static let chunkBytes = 512 * 1024
+    static let chunkBytes = 512 * 1024
 
     /// Opens and validates a backup file.
     ///

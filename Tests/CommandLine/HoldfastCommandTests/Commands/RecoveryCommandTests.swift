@@ -127,6 +127,61 @@ struct RecoveryCommandTests {
         }
     }
 
+    @Test("A cluster whose state is unknown writes a new backup file, but replaces none")
+    func unknownStateKeepsOldFile() throws {
+        try CommandTests.withServer { server in
+            let file = server.directory + "/prod.backup"
+            let bytes = try SampleBackup(count: 3).bytes
+            Self.serveBackup(bytes, on: server)
+            server.loseQuorum(for: .status)
+            #expect(try CommandOutput.runCLI(["backup", file], socket: server.socket).status == 0)
+            Self.serveBackup(try SampleBackup(count: 1).bytes, on: server)
+            #expect(try CommandOutput.runCLI(["backup", file], socket: server.socket).status == 69)
+            #expect(Self.fileInfo(file)?.count == bytes.count)
+        }
+    }
+
+    @Test(
+        "The backup of another cluster is kept, even with a damaged preamble, header or row",
+        arguments: [nil, 16, 30, 2000])
+    func otherClustersBackupIsKept(damagedOffset: Int?) throws {
+        try CommandTests.withServer { server in
+            let file = server.directory + "/prod.backup"
+            let old = try SampleBackup(count: 3000, size: 500)
+            var bytes = old.bytes
+            if let damagedOffset { bytes[damagedOffset] ^= 1 }
+            try Self.write(bytes, to: file)
+            // The rebuilt cluster has the same name, and no data.
+            var (header, writer) = (old.header, BackupWriter())
+            header.cluster.low += 1
+            let empty = writer.encodeHeader(header) + writer.encodeEnd()
+            Self.serveBackup(empty, on: server)
+            for isFirst in [true, false] {
+                let result = try CommandOutput.runCLI(["backup", file], socket: server.socket)
+                #expect(result.status == 0, "\(result.errorOutput)")
+                let paths = Self.fileNames(in: server.directory).map { server.directory + "/" + $0 }
+                try #require(paths.map { Self.fileInfo($0)?.count } == [empty.count, bytes.count])
+                #expect(result.errorOutput.contains("is kept as \(paths[1])") == isFirst)
+            }
+        }
+    }
+
+    @Test("The backup of another cluster is not replaced if it cannot be kept")
+    func otherClustersBackupCannotBeKept() throws {
+        try CommandTests.withServer { server in
+            // The name leaves no room for a suffix.
+            let file = server.directory + "/" + String(repeating: "p", count: 250)
+            let old = try SampleBackup(count: 3)
+            try Self.write(old.bytes, to: file)
+            var (header, writer) = (old.header, BackupWriter())
+            header.cluster.low += 1
+            Self.serveBackup(writer.encodeHeader(header) + writer.encodeEnd(), on: server)
+            let result = try CommandOutput.runCLI(["backup", file], socket: server.socket)
+            #expect(result.status == 73 && result.errorOutput.contains("another cluster"))
+            #expect(Self.fileInfo(file)?.count == old.bytes.count)
+        }
+    }
+
     @Test("A corrupt, truncated or unrelated file is rejected before the agent is contacted")
     func restoreInvalidFile() throws {
         try CommandTests.withServer { server in

@@ -62,6 +62,10 @@ extension EndToEndTests {
                     at: new)
                 try cluster.expectCommand(
                     "holdfast history tick", at: new, prints: "unknown")
+                try cluster.expectCommand(
+                    "cp b saved && holdfast backup b && cmp saved b.old-* && ! cmp -s saved b",
+                    at: new
+                )
             }
         }
 
