@@ -67,10 +67,16 @@ final class AtomicFileWriter: Sendable {
     }
 
     /// Syncs the file to disk and renames it to its final path, replacing any existing file.
-    func commit() throws(CommandFailure) {
+    ///
+    /// - Parameter prepare: Called once the data is on disk.
+    /// - Throws: A `CommandFailure`, or the error of `prepare`, after which nothing is replaced.
+    func commit(after prepare: () throws -> Void = {}) throws {
         try self.writing {
             try Errno.check(fchmod(self.descriptor.rawValue, 0o600))
             try self.descriptor.sync()
+        }
+        try prepare()
+        try self.writing {
             defer { unlink(self.temporaryPath) }
             if !self.usesNamedTemporary {
                 let source = "/proc/self/fd/\(self.descriptor.rawValue)"

@@ -68,8 +68,7 @@ struct BackupCommand: ParsableCommand {
                 why: problem.text, next: "see 'holdfast status', or specify a new file",
                 exitStatus: .cannotCreate)
         }
-        try self.keepBackup(unlessFrom: backup.clusterID)
-        try file.commit()
+        try file.commit { try self.keepBackup(unlessFrom: backup.clusterID) }
         Output.line(Self.summary(backup, TerminalSanitizer.shellQuote(self.file)))
         Self.warn(of: (try? problems.get()) ?? [])
     }
