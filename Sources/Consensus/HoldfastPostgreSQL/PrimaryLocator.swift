@@ -149,16 +149,21 @@ final class PrimaryLocator: Sendable {
     }
 
     /// Tries all servers at once, and returns the outcome for each.
+    ///
+    /// With `waitsForAll`, the outcomes describe the servers as they are now, so only attempts that
+    /// finish during this call count.
     func attempt(by deadline: DispatchTime, waitsForAll: Bool, suspect: String? = nil) -> [Outcome]
     {
         var outcomes = [Outcome?](repeating: nil, count: self.count)
         var deadline = deadline
+        let start = DispatchTime.now()
         repeat {
             self.attempts.withLock { attempts in
                 for index in outcomes.indices where outcomes[index] == nil {
                     switch attempts[index] {
                     case .running: break
-                    case .finished(let outcome, let time) where .now() < time + Self.resultLifetime:
+                    case .finished(let outcome, let time)
+                    where waitsForAll ? time >= start : .now() < time + Self.resultLifetime:
                         (outcomes[index], attempts[index]) = (outcome, nil)
                         guard case .success = outcome, !waitsForAll else { break }
                         let isSuspect = self.servers[index].name == suspect
