@@ -88,6 +88,13 @@ import Testing
         #expect(simulation.violation == nil)
     }
 
+    @Test("A heartbeat that only an isolated voter of a sealed version acknowledges is no lease")
+    func heartbeatOfSealedVersion() {
+        var simulation = Simulation(FaultProfile.durations.settings(seed: 427_488_972))
+        simulation.runToEnd()
+        #expect(simulation.violation == nil)
+    }
+
     /// A seed produces a different simulation whenever the simulator's random draws change.
     ///
     /// These seeds are kept because they are cheap. The scenarios below are not affected by such

@@ -86,6 +86,9 @@ struct InvariantChecker: Sendable {
     var recovery = RecoveryCheckerState()
     /// The registers with which each voter of a version has activated it.
     var activatedRegisters: [ClusterVersion: [Set<RegisterID>]] = [:]
+    /// Each version, and when it was first activated, by which time a majority had sealed the previous one.
+    var firstActivations:
+        [ClusterVersion: (configuration: ClusterConfiguration, time: VirtualTime)] = [:]
 
     init(names: [HostName]) {
         self.names = names

@@ -109,6 +109,16 @@ extension InvariantChecker {
         self.predatesRecovery(ballot.counter) || self.registers[register]?.isChosen(ballot) == true
     }
 
+    /// Returns the time by which a majority had stopped renewing the leases of `configuration` (M9).
+    func endOfRenewals(under configuration: ClusterConfiguration) -> VirtualTime? {
+        var current = configuration
+        while let next = self.firstActivations[.init(current.cluster, current.version + 1)] {
+            guard next.configuration.keepsLeases(of: current) else { return next.time }
+            current = next.configuration
+        }
+        return nil
+    }
+
     func isClosed(_ session: SessionID) -> Bool {
         self.names.firstIndex(of: session.host).map { self.closedThrough[$0] >= session.epoch }
             ?? false

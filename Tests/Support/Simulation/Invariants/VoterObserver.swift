@@ -56,7 +56,7 @@ struct VoterObserver: Sendable {
             Self.checkDisk(state.acceptor, step, &checker)
         }
         if startsVoting { self.checkSentPromises(state.acceptor, step, &checker) }
-        if state.mayRenewLeases { self.recordLeases(state.leases, step) }
+        if state.mayRenewLeases { self.recordLeases(state.leases, step, checker) }
         let haveLeasesChanged = startsVoting || state.leases != self.tracker
         if state.mayRenewLeases, haveLeasesChanged {
             self.checkLeases(state.leases, step, &checker)
@@ -125,6 +125,9 @@ struct VoterObserver: Sendable {
         let version = InvariantChecker.ClusterVersion(configuration.cluster, active.version)
         let sources = checker.activatedRegisters[version] ?? []
         checker.activatedRegisters[version] = sources + [Set(copied)]
+        if configuration.version == active.version, checker.firstActivations[version] == nil {
+            checker.firstActivations[version] = (configuration, checker.now)
+        }
         guard before.activeConfiguration.version > 0 else { return }
         before.forEachRow { row in
             guard now.acceptedBallot(of: row.register) == nil else { return }
@@ -197,10 +200,22 @@ struct VoterObserver: Sendable {
     // MARK: The lease tracker
 
     /// Records how long each heartbeat that this step acknowledges must protect its session.
-    private mutating func recordLeases(_ tracker: VoterLeaseTracker, _ step: NodeStep) {
+    ///
+    /// A voter may not know that a majority no longer renews the leases of its version. It can then only
+    /// complete a lease that one of them acknowledged before, so the lease is counted from that moment.
+    private mutating func recordLeases(
+        _ tracker: VoterLeaseTracker, _ step: NodeStep, _ checker: InvariantChecker
+    ) {
         for case .received(.heartbeat(let heartbeat), let host) in step.actions
         where tracker.lastHeard(host) == step.now && self.tracker?.lastHeard(host) != step.now {
-            var end = step.now.advanced(by: heartbeat.leaseDuration - .nanoseconds(1))
+            var duration = heartbeat.leaseDuration
+            if let configuration = step.configuration, configuration.engine == .builtin,
+                let end = checker.endOfRenewals(under: configuration)
+            {
+                duration -= checker.now - end
+            }
+            guard duration > .zero else { continue }
+            var end = step.now.advanced(by: duration - .nanoseconds(1))
             if let lease = self.leases[host], lease.epoch == heartbeat.epoch,
                 lease.end.rawNanoseconds > end.rawNanoseconds
             {
