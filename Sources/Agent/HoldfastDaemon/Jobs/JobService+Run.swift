@@ -8,9 +8,6 @@ import NIOCore
 
 /// `run`, which returns the ready process of a key and otherwise starts one, and the waits for stored templates.
 extension JobService {
-    /// How often a wait looks at a job whose record has not changed, because its host may be reachable again.
-    private static let readinessInterval = Duration.milliseconds(250)
-
     /// Starts a job unless it has a process, and waits until that process is ready.
     ///
     /// A declared job or a stored template wins over `job`. The reply shows the end of a run only if
@@ -24,7 +21,6 @@ extension JobService {
         let deadline = loop.now + TimeAmount(wait ?? .zero)
         let (summary, isAttached) = ("cannot run '\(key)'", job.plan.attachSecret != nil)
         func watch(_ record: KeyRecord?, isOwn: Bool) {
-            let timeout = min(Self.readinessInterval, Duration(deadline - loop.now))
             let next = CancellableReply<KeyDocument> { result in
                 guard case .success(let document) = result, !reply.isCancelled,
                     !self.isReady(document)
@@ -39,9 +35,10 @@ extension JobService {
                     watch(self.node.cache.keys[key]?.record, isOwn: isOwn)
                 }
             }
+            reply.onCancel = { [weak next] in next?.cancel() }
             self.waiters.wait(
-                for: key, within: timeout, until: { self.isReady($0) || self.hasEnded($0) }, record,
-                next)
+                for: key, within: Duration(deadline - loop.now),
+                until: { self.isReady($0) || self.hasEnded($0) }, record, next)
         }
         func declare() {
             self.declare(key, job, onFailure: { reply(.failure($0)) }, if: { !reply.isCancelled }) {

@@ -5,7 +5,7 @@ import NIOCore
 
 /// The clients that are waiting for a key to reach a state.
 ///
-/// Each change and event of the key reevaluates their conditions.
+/// Each change and event of the key reevaluates their conditions, and so does a timer.
 ///
 /// Confined to the API loop.
 final class KeyStateWaiters {
@@ -27,11 +27,16 @@ final class KeyStateWaiters {
     ///
     /// An additional client ends the oldest wait.
     static let maxWaiters = 4096
+    /// How often all conditions are reevaluated.
+    ///
+    /// A key's state also depends on which hosts are reachable, which changes without an event of the key.
+    private static let pollInterval = TimeAmount.milliseconds(250)
 
     private let context: APIServiceContext
     private var waiters: [UInt64: Waiter] = [:]
     private var observers: [Key: [UInt64: () -> Void]] = [:]
     private var lastWaiterID: UInt64 = 0
+    private var isPolling = false
     private var node: APILoopNodeClient { self.context.node }
 
     init(_ context: APIServiceContext) {
@@ -74,6 +79,23 @@ final class KeyStateWaiters {
         // The cache may already have a newer record than `record`, in which case no further event
         // arrives.
         self.node.loop.execute { bound.value.reevaluate(id, bound.value.currentDocument(key)) }
+        self.schedulePoll()
+    }
+
+    private func schedulePoll() {
+        guard !self.isPolling, !self.waiters.isEmpty else { return }
+        self.isPolling = true
+        self.node.loop.assumeIsolated().scheduleTask(in: Self.pollInterval) {
+            self.node.refresh {
+                let waiting = Dictionary(grouping: self.waiters, by: \.value.key)
+                for (key, waiters) in waiting {
+                    let document = self.currentDocument(key)
+                    for id in waiters.map(\.key).sorted() { self.reevaluate(id, document) }
+                }
+                self.isPolling = false
+                self.schedulePoll()
+            }
+        }
     }
 
     /// Ends a wait and responds with the key's current state.

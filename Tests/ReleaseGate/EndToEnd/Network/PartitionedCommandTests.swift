@@ -100,6 +100,33 @@ extension EndToEndTests.NetworkTests {
             ]
         }
 
+        @Test("A wait for a job ends when its host is reachable again", .timeLimit(.minutes(3)))
+        func waitsEndWithPartition() throws {
+            try Cluster.runFormed(.init(leaseSeconds: 15, isNetworked: true)) { cluster in
+                try cluster.apply(
+                    "  away: {command: [sleep, '1000'], hosts: {require: {host: h2}}}")
+                _ = try cluster.waitUntilRunning("away")
+                // Both hosts keep a quorum, so the job's record never changes.
+                try cluster.network.cut("h1", "h2")
+                try MonotonicClock.wait(30, until: "h1 to miss h2") {
+                    try cluster.shell("holdfast ps away").output.contains("h2 has not answered")
+                }
+                let arguments = ["start": "", "whereis": "", "run": "-- sleep 1000"]
+                let commands = try arguments.map { name, rest in
+                    try cluster.startShell(
+                        "holdfast \(name) away --timeout 5m \(rest); echo status $?", output: name)
+                }
+                defer { for command in commands { command.signal(SIGKILL) } }
+                MonotonicClock.sleep(2)
+                try cluster.network.heal()
+                for name in arguments.keys {
+                    try MonotonicClock.wait(60, until: "'\(name)' to succeed") {
+                        TestFile.read("\(cluster.scratch.path)/\(name)").hasSuffix("status 0\n")
+                    }
+                }
+            }
+        }
+
         @Test(
             "Every command promptly reports the missing quorum in its output and exit status",
             .timed,
