@@ -48,6 +48,11 @@ extension EndToEndTests {
                 }
                 defer { for worker in workers { worker.signal(SIGKILL) } }
                 try Self.resetConnections(of: cluster, for: seconds, &generator)
+                // The faults may have left one host no time for a success, so they go on until it has one.
+                for _ in 0..<12
+                where !Self.workersWithoutSuccess(in: path, of: workers.count).isEmpty {
+                    try Self.resetConnections(of: cluster, for: 5, &generator)
+                }
                 try TestFile.write("", to: path + "/stop")
                 try MonotonicClock.wait(120, until: "the workers to end") {
                     workers.indices.allSatisfy {
@@ -83,10 +88,20 @@ extension EndToEndTests {
             }
         }
 
-        private static func countEffects(in path: String, workerCount: Int) throws {
-            let requests = TestFile.read(path + "/trace").split(separator: "\n").map {
-                $0.split(separator: " ")
+        /// Returns the effect and the outcome of each request so far.
+        private static func requests(in path: String) -> [[Substring]] {
+            TestFile.read(path + "/trace").split(separator: "\n").map { $0.split(separator: " ") }
+        }
+
+        private static func workersWithoutSuccess(in path: String, of count: Int) -> [String] {
+            let successes = Self.requests(in: path).filter { $0.last == "ok" }
+            return (0..<count).map { "w\($0)" }.filter { worker in
+                !successes.contains { $0[0].hasPrefix(worker + "-") }
             }
+        }
+
+        private static func countEffects(in path: String, workerCount: Int) throws {
+            let requests = Self.requests(in: path)
             func counts() -> [Substring: Int] {
                 Dictionary(
                     TestFile.read(path + "/effects").split(separator: "\n").map { ($0, 1) },
@@ -109,10 +124,9 @@ extension EndToEndTests {
             }
             let outcomes = Dictionary(requests.map { ($0[1], 1) }, uniquingKeysWith: +)
             print("effects: \(outcomes.sorted(by: <))")
-            for number in 0..<workerCount {
-                #expect(
-                    requests.contains { $0[0].hasPrefix("w\(number)-") && $0[1] == "ok" },
-                    "w\(number) has no success")
+            for worker in Self.workersWithoutSuccess(in: path, of: workerCount) {
+                let log = TestFile.read("\(path)/\(worker).log")
+                Issue.record("\(worker) has no success:\n\(log)")
             }
         }
     }
