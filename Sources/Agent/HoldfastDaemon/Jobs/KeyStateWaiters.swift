@@ -87,9 +87,10 @@ final class KeyStateWaiters {
         self.isPolling = true
         self.node.loop.assumeIsolated().scheduleTask(in: Self.pollInterval) {
             self.node.refresh {
-                let waiting = Dictionary(grouping: self.waiters, by: \.value.key)
-                for (key, waiters) in waiting {
-                    let document = self.currentDocument(key)
+                let builder = self.context.documentBuilder
+                for (key, waiters) in Dictionary(grouping: self.waiters, by: \.value.key) {
+                    let record = self.node.cache.keys[key]?.record
+                    let document = builder.describe(key, record, basis: .consistent)
                     for id in waiters.map(\.key).sorted() { self.reevaluate(id, document) }
                 }
                 self.isPolling = false
@@ -139,7 +140,9 @@ final class KeyStateWaiters {
     }
 
     private func reevaluate(_ id: UInt64, _ document: KeyDocument) {
-        guard let waiter = self.waiters[id], waiter.isDone(document) else { return }
+        guard let waiter = self.waiters[id],
+            waiter.isDone(document) || self.node.cache.unreadable.contains(.key(waiter.key))
+        else { return }
         self.waiters[id] = nil
         waiter.cancel()
         self.complete(waiter, document)

@@ -117,11 +117,15 @@ extension EndToEndTests.NetworkTests {
                         "holdfast \(name) away --timeout 5m \(rest); echo status $?", output: name)
                 }
                 defer { for command in commands { command.signal(SIGKILL) } }
+                func output(_ name: String) -> String {
+                    TestFile.read("\(cluster.scratch.path)/\(name)")
+                }
                 MonotonicClock.sleep(2)
+                for name in arguments.keys { #expect(!output(name).contains("status "), "\(name)") }
                 try cluster.network.heal()
                 for name in arguments.keys {
                     try MonotonicClock.wait(60, until: "'\(name)' to succeed") {
-                        TestFile.read("\(cluster.scratch.path)/\(name)").hasSuffix("status 0\n")
+                        output(name).hasSuffix("status 0\n")
                     }
                 }
             }
