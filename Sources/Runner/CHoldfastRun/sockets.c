@@ -256,6 +256,7 @@ int holdfast_run_tcp_listeners(
 struct unix_search {
     struct unix_diag_vfs file;
     uint64_t inode;
+    bool is_bound;
 };
 
 static void visit_unix(const void *payload, size_t size, void *context) {
@@ -264,16 +265,20 @@ static void visit_unix(const void *payload, size_t size, void *context) {
     const void *file = find_attribute(payload, size, sizeof *socket, UNIX_DIAG_VFS);
     if (file != NULL && socket->udiag_type == SOCK_STREAM
         && memcmp(file, &search->file, sizeof search->file) == 0) {
-        search->inode = socket->udiag_ino;
+        search->is_bound = true;
+        if (socket->udiag_state == TCP_LISTEN) search->inode = socket->udiag_ino;
     }
 }
 
-uint64_t holdfast_run_unix_listener(dev_t device, ino_t inode) {
+uint64_t holdfast_run_unix_listener(dev_t device, ino_t inode, bool *is_bound) {
     /* The kernel reports its internal form of the device number. */
-    struct unix_search search = {{(uint32_t)inode, major(device) << 20 | minor(device)}, 0};
+    struct unix_search search = {{(uint32_t)inode, major(device) << 20 | minor(device)}, 0, false};
     struct unix_diag_req request = {
-        .sdiag_family = AF_UNIX, .udiag_states = 1 << TCP_LISTEN, .udiag_show = UDIAG_SHOW_VFS};
+        .sdiag_family = AF_UNIX,
+        .udiag_states = 1 << TCP_LISTEN | 1 << TCP_CLOSE,
+        .udiag_show = UDIAG_SHOW_VFS};
     dump_sockets(&request, sizeof request, visit_unix, &search);
+    *is_bound = search.is_bound;
     return search.inode;
 }
 

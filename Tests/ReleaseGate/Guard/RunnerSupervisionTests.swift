@@ -55,6 +55,13 @@ struct RunnerSupervisionTests: GuardSuite {
                     "permission to write", Self.server("UNIX", "\"t\""),
                     { ($0.listener, $0.proxyUserID) = (.socket(bench.work + "/t"), 1) }
                 ),
+                // A connection would race with the job's call of listen(2).
+                (
+                    "only bound",
+                    "exec python3 -Sc 'import socket, time; s = socket.socket(socket.AF_UNIX); "
+                        + "s.bind(\"u\"); time.sleep(60)'",
+                    { $0.listener = .socket(bench.work + "/u") }
+                ),
                 // The check connects to the stranger, which then exits and leaves a dead file.
                 ("does not listen", "sleep 60", { $0.listener = .socket(socket) }),
             ]

@@ -93,8 +93,11 @@ struct holdfast_run_listener {
 int holdfast_run_tcp_listeners(
     const uint8_t *host, size_t size, uint16_t port, struct holdfast_run_listener *listeners,
     int capacity);
-/* Returns the inode of the listening Unix socket that is bound to a file, or 0 if none is found. */
-uint64_t holdfast_run_unix_listener(dev_t device, ino_t inode);
+/*
+ * Returns the inode of the listening Unix socket that is bound to a file, or 0 if none is found.
+ * `is_bound` is set to whether a stream socket is bound to the file, listening or not.
+ */
+uint64_t holdfast_run_unix_listener(dev_t device, ino_t inode, bool *is_bound);
 /* Returns whether a file has an access control list. */
 bool holdfast_run_has_acl(const char *path);
 

@@ -74,7 +74,12 @@ struct ListenerOwnershipCheck {
                     : "cannot access the socket \(path): \(System.text(number))")
         }
         guard status.type == S_IFSOCK else { return RunStepFailure("\(path) is not a socket") }
-        let inode = holdfast_run_unix_listener(status.st_dev, status.st_ino)
+        var isBound = false
+        let inode = holdfast_run_unix_listener(status.st_dev, status.st_ino, &isBound)
+        // The job may be about to listen, and would then take the connection below for a client.
+        if isBound, inode == 0 {
+            return RunStepFailure("the job does not listen on \(path), which is only bound")
+        }
         if inode != 0, self.membership.holdsSocket(inode: inode, isPlausible: { _ in false }) {
             return nil
         }
