@@ -48,7 +48,7 @@ extension EndToEndTests {
                 }
                 defer { for worker in workers { worker.signal(SIGKILL) } }
                 try Self.resetConnections(of: cluster, for: seconds, &generator)
-                // The faults may have left one host no time for a success, so they go on until it has one.
+                // The faults may have left one host no time for a success, so they continue until it has one.
                 for _ in 0..<12
                 where !Self.workersWithoutSuccess(in: path, of: workers.count).isEmpty {
                     try Self.resetConnections(of: cluster, for: 5, &generator)
