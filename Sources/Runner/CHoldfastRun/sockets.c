@@ -146,7 +146,8 @@ ssize_t holdfast_run_receive(
 /* Sends a sock_diag request, and calls `visit` with the payload of each socket in the response. */
 static int dump_sockets(
     const void *request, size_t size, void (*visit)(const void *, size_t, void *), void *context) {
-    struct nlmsghdr buffer[256] = {{
+    /* With pages above 4 KiB, the kernel sends up to 8 KiB at once; see netlink(7). */
+    struct nlmsghdr buffer[8192 / sizeof(struct nlmsghdr)] = {{
         .nlmsg_len = NLMSG_LENGTH(size), .nlmsg_type = SOCK_DIAG_BY_FAMILY,
         .nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP}};
     memcpy(NLMSG_DATA(buffer), request, size);
