@@ -78,6 +78,26 @@ struct RunnerSupervisionTests: GuardSuite {
         }
     }
 
+    @Test("A job that replaces its old socket file during a check gets no connection")
+    func replacedSocket() throws {
+        // The job replaces the file while the runner is held between its lookup and connect(2).
+        let delay = "-D -f -o /dev/null -e trace=connect -e inject=connect:delay_enter=1s"
+        let prefix = ["/usr/bin/strace"] + delay.split(separator: " ").map(String.init)
+        try self.withRunner(through: prefix) { bench in
+            let script = """
+                exec python3 -Sc 'import os, socket, time
+                socket.socket(socket.AF_UNIX).bind("old"); os.rename("old", "s"); time.sleep(0.6)
+                s = socket.socket(socket.AF_UNIX); os.unlink("s")
+                s.bind("s"); s.listen(); s.accept(); exit(9)'
+                """
+            let name = try bench.launch("k", script) { plan, _ in
+                plan.listener = .socket(bench.work + "/s")
+            }
+            let status = try bench.ready(name)
+            #expect(!Processes.isGone(status.processID, within: .milliseconds(500)))
+        }
+    }
+
     @Test("C30: A job cannot report that it was not started")
     func deniedStart() throws {
         try self.withRunner { bench in

@@ -65,8 +65,11 @@ struct ListenerOwnershipCheck {
     }
 
     private func failure(atPath path: String) -> RunStepFailure? {
+        // All steps concern this one file, even if the job replaces that of its previous run meanwhile.
+        let file = open(path, __O_PATH | O_CLOEXEC)
+        defer { if file >= 0 { close(file) } }
         var status = stat()
-        guard stat(path, &status) == 0 else {
+        guard file >= 0, fstat(file, &status) == 0 else {
             let number = errno
             return RunStepFailure(
                 number == ENOENT
@@ -84,7 +87,7 @@ struct ListenerOwnershipCheck {
             return nil
         }
         // Only a connection identifies a listener in another network namespace, or a hidden one.
-        let fd = holdfast_run_connect_path(path)
+        let fd = holdfast_run_connect_path("/proc/self/fd/\(file)")
         guard fd >= 0 else {
             return RunStepFailure("the job does not listen on \(path): \(System.text(-fd))")
         }
