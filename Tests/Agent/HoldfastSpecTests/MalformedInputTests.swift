@@ -10,11 +10,11 @@ import Testing
 struct MalformedInputTests {
     private static let sampleFile = """
         version: 1
-        defaults: {user: app, restart: {policy: on-failure, delay: 1s}}
+        defaults: {user: &u app, restart: {policy: on-failure, delay: 1s}}
         jobs:
-          w@: &w
+          w@:
             command: [/bin/echo, "%i", 'x']
-            env: {A: "\\u00e9", B: *w}
+            env: {A: "\\u00e9", B: *u}
           w@1: {logs: {size: 10M, count: 3}}
           b:
             shell: |
@@ -24,23 +24,42 @@ struct MalformedInputTests {
             hosts: {require: {zone: eu}}
         """
 
+    private static let sampleConfiguration = """
+        name: h1
+        listen: 0.0.0.0:7411
+        labels: {zone: eu, disk: ssd}
+        users: [app, backup]
+        lease: {term: 10s}
+        data: /var/lib/holdfast
+        engine:
+          etcd: {endpoints: ["https://db:2379"], ca: /etc/ca.pem}
+        """
+
     @Test(
         "A mutated file is either accepted or rejected with source positions",
         arguments: UInt64(1)...(ReleaseGate.isRunning ? 60 : 10))
-    func mutatedFiles(seed: UInt64) {
+    func mutatedFiles(seed: UInt64) throws {
+        try #require(parseErrors(Self.sampleFile) == [])
+        _ = try HostConfiguration.parse(bytes: Array(Self.sampleConfiguration.utf8), file: "f")
         var random = SplitMix(state: seed)
-        for _ in 0..<50 {
-            var bytes = Array(Self.sampleFile.utf8)
-            for _ in 0..<(1 + random.next(6)) {
-                let index = random.next(bytes.count)
-                switch random.next(4) {
-                case 0: bytes[index] = UInt8(random.next(256))
-                case 1: bytes.remove(at: index)
-                case 2: bytes.insert(Array(":{}[]&*-\"'|\n\t %@".utf8)[random.next(16)], at: index)
-                default: bytes.append(contentsOf: bytes[index...])
+        for sample in [Self.sampleFile, Self.sampleConfiguration] {
+            var acceptedCount = 0
+            for _ in 0..<300 {
+                var bytes = Array(sample.utf8)
+                // Most files with several changes are not even YAML.
+                for _ in 0...(random.next(2) * random.next(6)) {
+                    let index = random.next(bytes.count)
+                    let syntax = Array(":{}[]&*-\"'|\n\t %@".utf8)
+                    switch random.next(4) {
+                    case 0: bytes[index] = UInt8(random.next(256))
+                    case 1: bytes.remove(at: index)
+                    case 2: bytes.insert(syntax[random.next(16)], at: index)
+                    default: bytes.append(contentsOf: bytes[index...])
+                    }
                 }
+                if Self.check(bytes) { acceptedCount += 1 }
             }
-            Self.check(bytes)
+            #expect(acceptedCount > 0)
         }
     }
 
@@ -53,17 +72,17 @@ struct MalformedInputTests {
         }
     }
 
-    private static func check(_ bytes: [UInt8]) {
-        for line in parseErrors(bytes: bytes) {
-            #expect(line.hasPrefix("f:") && !line.contains("\n"), "\(bytes)")
-        }
-        if let failure = #expect(
-            throws: InvalidConfigFileError.self,
-            performing: {
-                try HostConfiguration.parse(bytes: bytes, file: "f")
-            })
-        {
-            #expect(failure.errors.allSatisfy { $0.line > 0 && $0.column > 0 }, "\(bytes)")
+    /// Returns whether one of the parsers accepts the input.
+    @discardableResult
+    private static func check(_ bytes: [UInt8]) -> Bool {
+        let lines = parseErrors(bytes: bytes)
+        for line in lines { #expect(line.hasPrefix("f:") && !line.contains("\n"), "\(bytes)") }
+        do throws(InvalidConfigFileError) {
+            _ = try HostConfiguration.parse(bytes: bytes, file: "f")
+            return true
+        } catch {
+            #expect(error.errors.allSatisfy { $0.line > 0 && $0.column > 0 }, "\(bytes)")
+            return lines.isEmpty
         }
     }
 }

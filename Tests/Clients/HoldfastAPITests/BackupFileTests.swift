@@ -1,6 +1,7 @@
 import HoldfastAPI
 import HoldfastAPISupport
 import HoldfastCore
+import TestSupport
 import Testing
 
 /// Checks that a backup file is either read exactly as it was written or rejected, however it was
@@ -128,16 +129,44 @@ struct BackupFileTests {
         #expect(failure?.reason == "the backup has format 7, but this release supports format 3")
     }
 
-    @Test("Random bytes after a valid prefix cause neither a crash nor memory exhaustion")
-    func randomSuffix() throws {
+    /// Returns the kind and the length that precede the content of a block.
+    private func blockPrefix(kind: UInt8, length: Int) -> [UInt8] {
+        var writer = ByteWriter()
+        writer.write(kind)
+        writer.write(UInt32(length))
+        return writer.bytes
+    }
+
+    @Test("A block with a valid checksum and any content is decoded or rejected")
+    func mutatedBlocks() throws {
         let sample = try SampleBackup(count: 1)
-        var generator = SeededRandom(seed: 5)
-        for _ in 0..<2000 {
-            let count = Int(generator.next() % 60)
-            let noise = (0..<count).map { _ in UInt8(truncatingIfNeeded: generator.next()) }
-            let offset = sample.blockOffsets[
-                Int(generator.next() % UInt64(sample.blockOffsets.count))]
-            #expect(self.readError(Array(sample.bytes.prefix(offset)) + noise) != nil)
+        let bounds = [24] + sample.blockOffsets.dropFirst() + [sample.bytes.count]
+        var random = SeededRandom(seed: 5)
+        var causes: [BackupReadError.Cause?] = []
+        for (start, end) in zip(bounds, bounds.dropFirst()) {
+            for _ in 0..<700 {
+                let content = Array(sample.bytes[(start + 5)..<(end - 4)]).mutated(using: &random)
+                let block =
+                    self.blockPrefix(kind: sample.bytes[start], length: content.count) + content
+                var checksum = ByteWriter()
+                checksum.write(CRC32C.of(block))
+                causes.append(
+                    self.readError(sample.bytes.prefix(start) + block + checksum.bytes)?.cause)
+            }
+        }
+        // The file counts as truncated if its last block was decoded.
+        #expect(causes.contains(.truncated) && causes.contains(.corrupt))
+    }
+
+    @Test("A block above the size limit is rejected before its content is buffered")
+    func oversizedBlock() throws {
+        let sample = try SampleBackup(count: 1)
+        let start = sample.blockOffsets[1]
+        for (length, cause) in [
+            (1 << 20, BackupReadError.Cause.truncated), (1 << 20 + 1, .corrupt),
+        ] {
+            let prefix = self.blockPrefix(kind: sample.bytes[start], length: length)
+            #expect(self.readError(sample.bytes.prefix(start) + prefix)?.cause == cause)
         }
     }
 }

@@ -60,4 +60,12 @@ struct InvitationRecordTests {
         #expect(record.isRevoked(by: [8], members: [other, issuer]))
         #expect(record.isRevoked(by: [7], members: [other]))
     }
+
+    @Test("A record whose number of uses exceeds an Int is rejected")
+    func tooManyUses() {
+        let record = InvitationRecord(
+            verifier: [], maxUses: 1, expiresAt: WallTime(milliseconds: 1))
+        let bytes = record.bytes.prefix(2) + [UInt8](repeating: 0x80, count: 9) + [1]
+        #expect(throws: WireFormatError.tooLarge) { try InvitationRecord(bytes: Array(bytes)) }
+    }
 }

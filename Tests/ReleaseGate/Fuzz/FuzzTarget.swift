@@ -73,7 +73,8 @@ struct FuzzTarget: Sendable {
         _ name: String, _ read: @escaping @Sendable ([UInt8]) throws -> some Any
     ) -> FuzzTarget {
         FuzzTarget(name: name) {
-            _ = try read($0)
+            // Some decoders reject an input by returning `nil`.
+            if case Optional<Any>.none = try read($0) as Any { throw WireFormatError.unknown }
             return nil
         }
     }
@@ -100,6 +101,8 @@ struct FuzzTarget: Sendable {
             var splitter = FrameDecoder()
             var stream = ByteBuffer(bytes: bytes)
             stream.writeFrame(bytes)
+            stream.writeFragment(bytes, isLast: false)
+            stream.writeFragment(bytes, isLast: true)
             splitter.append(stream)
             _ = try splitter.nextInitialFrame(limit: PeerHello.byteLimit)
             while try splitter.next(limit: Limits.peerFrameBytes) != nil {}

@@ -46,8 +46,8 @@ struct APIServerTests {
 
     /// Checks that arbitrary input neither stops the server nor leaks a connection.
     ///
-    /// For each seed, 50 connections send up to 4 KiB of random bytes. Half of them first send a
-    /// valid request line.
+    /// For each seed, 50 connections send up to 4 KiB of random bytes. Half of them send the bytes
+    /// as the body of a valid request.
     @Test("Random bytes neither stop the server nor leak connections", arguments: UInt64(1)...4)
     func randomBytes(seed: UInt64) throws {
         let server = try TestServer()
@@ -55,9 +55,16 @@ struct APIServerTests {
         var random = SeededRandom(seed: seed)
         for round in 0..<50 {
             let socket = try RawSocket(server.socket)
-            if round.isMultiple(of: 2) { socket.transmit("PUT /v1/jobs HTTP/1.1\r\n") }
-            let count = Int(random.next() % 4096)
+            let (count, isBody) = (1 + Int(random.next() % 4096), round.isMultiple(of: 2))
+            if isBody {
+                socket.transmit(
+                    "PUT /v1/jobs HTTP/1.1\r\nhost: x\r\nconnection: close\r\n"
+                        + "content-type: application/json\r\ncontent-length: \(count)\r\n\r\n")
+            }
             socket.transmit((0..<count).map { _ in UInt8(truncatingIfNeeded: random.next()) })
+            guard isBody else { continue }
+            let response = socket.receiveAll()
+            #expect(response.hasPrefix("HTTP/1.1 4") && !response.contains("not valid HTTP"))
         }
         #expect(try server.call(.listKeys).keys.isEmpty)
         try server.waitUntil("every connection to close") { $0.server.connectionCount == 0 }

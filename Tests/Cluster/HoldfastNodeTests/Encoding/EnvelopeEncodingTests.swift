@@ -117,21 +117,21 @@ struct EnvelopeEncodingTests {
     }
 
     @Test("Decoding random bytes never traps", arguments: 0..<20)
-    func randomBytesNeverTrap(seed: UInt64) {
+    func randomBytesNeverTrap(seed: UInt64) throws {
         var random = SeededRandom(seed: seed)
+        var decodedKinds = Set<UInt8>()
         for _ in 0..<500 {
-            // A valid format version and message kind reach deeper into the decoder than pure
-            // noise.
-            var bytes: [UInt8] = [5, UInt8(random.next() % 2)]
-            bytes += (0..<Int(random.next() % 200)).map { _ in
-                UInt8(truncatingIfNeeded: random.next())
-            }
-            _ = Self.decode(bytes)
-            if bytes.count > 44 {
-                bytes.replaceSubrange(42...44, with: [0, 1, UInt8(random.next() % 67)])
-            }
-            _ = Self.decode(bytes)
+            // The frame and the start of its message are real, so that the noise reaches the fields.
+            var content = Self.content(of: random.choose(EncodingSamples.messages))
+            let start = Int.random(in: 1...content.count, using: &random)
+            let end = random.choose([content.count, start + Int(random.next() % 200)])
+            content[start...] = ArraySlice(
+                (start..<end).map { _ in UInt8(truncatingIfNeeded: random.next()) })
+            guard case .success(let envelope) = Self.decode(message: content) else { continue }
+            #expect(try Envelope(bytes: envelope.bytes) == envelope)
+            if start < end { decodedKinds.insert(content[0]) }
         }
+        #expect(decodedKinds.count >= 3)
     }
 
     @Test("An unknown format version or message kind is rejected")
@@ -208,7 +208,8 @@ struct EnvelopeEncodingTests {
     @Test("A message with too many voters, registers or digests is rejected")
     func rejectsOversizedLists() {
         var configuration = EncodingSamples.configuration
-        configuration.voters.append(configuration.voters[0])
+        configuration.voters.append(
+            .init(host: EncodingSamples.name("z"), acceptor: EncodingSamples.nonce))
         #expect(Self.isRejected(.configuration(configuration)))
         #expect(Self.isRejected(.digest([UInt64](repeating: 0, count: 257))))
         let entry = RegisterBallot(

@@ -15,10 +15,10 @@ extension EndToEndTests {
                     UInt8.random(in: 0...255, using: &generator)
                 }
             }
-            let magic = Array("HOLDFAST".utf8)
-            return random + [
-                [], [0], magic, magic + [1, 0], magic + [255, 255, 255, 255],
-                [255, 255, 255, 127] + magic, [0, 0, 0, 0], [0, 0, 16, 0] + magic,
+            // These pass the first check of a socket: for TLS, for the proxy, and for the guard.
+            let prefixes: [[UInt8]] = [[0x16, 3, 1, 0, 100], Array("HF".utf8) + [2], [1, 99]]
+            return random + zip(prefixes, random).map { $0 + $1 } + [
+                [], [0], [1], [0, 0, 0, 0],
                 Array("GET / HTTP/1.1\r\n\r\n".utf8),
                 Array(
                     "GET /v1/keys/\(String(repeating: "a", count: 100_000)) HTTP/1.1\r\n\r\n".utf8),
