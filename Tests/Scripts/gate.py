@@ -20,6 +20,7 @@ import testlist
 
 OUT = Path(".build/gate")
 PACKAGE = OUT / "package"
+DEBIAN_13 = OUT / "debian-13"
 INCONCLUSIVE = 75
 # The number of checks at a time. The pool comes first, because it finds most failures.
 STAGES = {"pool": 2 * len(os.sched_getaffinity(0)) + 1, "compute": 2, "quiet": 3}
@@ -97,6 +98,13 @@ def background(command, inputs, builds):
     return dataclasses.replace(script("pool", command, inputs, builds, weight=0), is_background=True)
 
 
+def on_debian_13(command, weight=1):
+    """Returns a check whose machines run Debian 13."""
+    check = script("pool", command, [*MACHINES, "Tests/Scripts/make-debian-13"], ("package", "Debian 13"), weight)
+    return dataclasses.replace(check, name=f"{check.name} (Debian 13)",
+                               environment={"HOLDFAST_MACHINE_ROOT": str(pool.ROOT / DEBIAN_13)})
+
+
 def script_phases():
     deb, programs = f"{PACKAGE}/holdfast_*.deb", '"$HOLDFAST_PROGRAMS"'
     return {
@@ -138,6 +146,15 @@ def script_phases():
             script("pool", f"units/site {OUT.resolve()}/site", [*PACKAGED, "README.md"], ())],
         "limits": [script("compute", "Tests/Scripts/check-limits", ["Tests/Scripts/check-limits-guest", "units"])],
         "manual": [script("pool", f"Tests/Scripts/check-manual {deb}", [*MACHINES, "README.md"], weight=3)],
+        "systems": [
+            script("pool", f"Tests/Scripts/check-requirements {PACKAGE} {DEBIAN_13}",
+                   [*PACKAGED, "Tests/Scripts/system-versions.txt"], ("package", "Debian 13")),
+            script("pool", f"Tests/Scripts/check-podman {deb} 4", MACHINES),
+            on_debian_13(f"Tests/Scripts/check-podman {deb} 5"),
+            on_debian_13(f"Tests/Scripts/check-mail {deb}"),
+            on_debian_13(f"Tests/Scripts/check-system-services {deb}"),
+            on_debian_13(f"Tests/Scripts/check-manual {deb} "
+                         "Sources/Documentation/how-to/{two-machines,containers,alerts}.md", weight=3)],
         "interfaces": [
             script("pool", f"Tests/Scripts/check-clients {programs}", ["Tests/Support/Conformance", "units/wheel"]),
             script("quiet", f"Tests/Scripts/check-client-costs {programs}", ["Tests/Support/Conformance"]),
@@ -164,7 +181,7 @@ TEST_PHASES = {
     "postgresql": rf"^SmokeTests\.SmokeTests|^HoldfastEngineTests|EffectTests|{ON_POSTGRESQL}",
 }
 PHASES = ("package mutants models simulation fuzz sanitizer confined shell swiftpm components end-to-end chaos "
-          "etcd postgresql disks logind interruptions budgets install release limits manual interfaces").split()
+          "etcd postgresql disks logind interruptions budgets install release limits manual systems interfaces").split()
 
 
 def debian_packages(phase):
@@ -193,7 +210,9 @@ def debian_packages(phase):
         "release": machines + "ansible-core ansible-lint apt-utils curl gnupg openssh-client openssh-server "
                               "postgresql-15 python3-apt python3-venv rpm sudo",
         "limits": "binutils busybox-static cpio qemu-system-x86 systemd",
-        "interfaces": "chromium curl python3-venv python3-pytest golang-go mypy",
+        "systems": machines + "binutils busybox-static catatonit crun curl debian-archive-keyring libpq5 mmdebstrap "
+                              "podman rpm slirp4netns uidmap",
+        "interfaces": "chromium curl python3-venv python3-pytest golang-go",
     }.get(phase, "").split()
 
 
@@ -243,6 +262,7 @@ def build_commands(checks, builds_tools):
             dpkg-deb -x {PACKAGE}/holdfast_*.deb {PACKAGE}/root
             install -D -t {PACKAGE}/programs {PACKAGE}/root/usr/{{bin,sbin}}/*
             sources >{PACKAGE}/sources""",
+        "Debian 13": f"Tests/Scripts/make-debian-13 {DEBIAN_13}",
         "simulator": f"{release} holdfast-simulate",
         # The slow tests link dynamically, but the shared modules name two libraries that are only static.
         "slow tests": "LIBRARY_PATH=$(swiftc -print-target-info -static-stdlib | grep -o -m1 '/.*/swift_static/linux') "

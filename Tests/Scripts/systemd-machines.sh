@@ -1,8 +1,8 @@
 # shellcheck shell=bash
 # Functions that create, boot and destroy machines with their own systemd. Source this file as root.
 #
-# Each machine is an overlay of this machine's root file system in its own namespaces. /shared is the
-# same directory on all of them. Everything is removed when the shell exits.
+# Each machine is an overlay of this machine's root file system, or of the one in HOLDFAST_MACHINE_ROOT, in its
+# own namespaces. /shared is the same directory on all of them. Everything is removed when the shell exits.
 
 # The cgroup hierarchies that systemd uses. The last one is version 2.
 hierarchies=(/sys/fs/cgroup)
@@ -34,7 +34,13 @@ make_machine() { # NAME NUMBER
     mkdir -p "$root"
     mount -t tmpfs -o mode=755 tmpfs "$root"
     mkdir "$root/up" "$root/work" "$root/root"
-    mount -t overlay overlay -o "lowerdir=/,upperdir=$root/up,workdir=$root/work" "$root/root"
+    mount -t overlay overlay -o "lowerdir=${HOLDFAST_MACHINE_ROOT:-/},upperdir=$root/up,workdir=$root/work" "$root/root"
+    # Podman cannot keep its images on an overlay.
+    local store
+    for store in var/lib/containers ${HOLDFAST_MACHINE_ROOT:+home}; do
+        mkdir -p "$root/$store" "$root/root/$store"
+        mount --bind "$root/$store" "$root/root/$store"
+    done
     local etc=$root/root/etc
     rm -rf "$etc/systemd/system" "$root/root/var/lib/holdfast"{,-guard}
     mkdir -p "$etc/systemd/system"
