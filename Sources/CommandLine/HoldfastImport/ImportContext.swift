@@ -29,6 +29,9 @@ final class ImportContext {
     private var outputBytes = 0
     /// Whether the import has reached a size limit, so that further jobs are ignored.
     private(set) var isFull = false
+    /// Why the original program would not run the jobs that are being added.
+    private var reasonToCommentOut: String?
+    var isCommentingOut: Bool { self.reasonToCommentOut != nil }
 
     init(_ options: JobImporter) { self.options = options }
 
@@ -38,6 +41,17 @@ final class ImportContext {
 
     func note(_ line: InputLine, _ advice: String) {
         self.comments.append(ImportComment(line: line, advice: advice, isWarning: false))
+    }
+
+    /// Comments out the jobs that `convert` adds for a file that the original program would not use.
+    func commentingOut(_ file: InputText, because reason: String, _ convert: () -> Void) {
+        let (jobCount, commentCount) = (self.jobs.count, self.comments.count)
+        self.reasonToCommentOut = reason
+        convert()
+        self.reasonToCommentOut = nil
+        guard self.jobs.count == jobCount else { return }
+        self.comments.removeSubrange(commentCount...)
+        self.warn(file.whole, "The file was left out, because \(reason).")
     }
 
     /// Returns the users other than root who control the file of a line.
@@ -155,6 +169,7 @@ final class ImportContext {
         job.noteSecrets()
         var single = [job]
         ImportValidator.repair(&single)
+        if let reason = self.reasonToCommentOut { single[0].markAsUnused(because: reason) }
         self.jobs += single
     }
 

@@ -72,6 +72,17 @@ package struct JobImporter: Sendable {
     package func convert(_ inputs: [Input]) -> Conversion {
         let context = ImportContext(self)
         let files = inputs.compactMap { context.open($0) }
+        let unused = UnusedInput(files, context)
+        let reasons = files.map(unused.reason)
+        // The used files come first, so that their jobs get the plain names.
+        self.convert(zip(files, reasons).filter { $1 == nil }.map(\.0), context)
+        for case (let file, let reason?) in zip(files, reasons) {
+            context.commentingOut(file, because: reason) { self.convert([file], context) }
+        }
+        return context.finish()
+    }
+
+    private func convert(_ files: [InputText], _ context: ImportContext) {
         switch self.format {
         case .crontab: for file in files { CrontabConverter.convert(file, context) }
         case .systemd: SystemdUnitLoader.convert(files, context)
@@ -81,6 +92,5 @@ package struct JobImporter: Sendable {
                 ProcfileConverter.convert(file, index: index, of: files.count, context)
             }
         }
-        return context.finish()
     }
 }

@@ -80,11 +80,11 @@ struct HostileImportTests {
 
     @Test("Names are made valid and unique")
     func names() throws {
-        let programs = ["a", "a", "x@1", ".tasks/b", "", "c d"].map {
+        let programs = ["a-b", "a b", "x@1", ".tasks/b", "", "c d"].map {
             "[program:\($0)]\ncommand=a\n"
         }
         let fixture = try ImportFixture(.supervisord, ["-": programs.joined()])
-        #expect(fixture.keys == ["a", "a-2", "x@1", "tasks/b", "job", "c-d"])
+        #expect(fixture.keys == ["a-b", "a-b-2", "x@1", "tasks/b", "job", "c-d"])
     }
 
     @Test(

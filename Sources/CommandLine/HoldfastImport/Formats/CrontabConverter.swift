@@ -47,6 +47,11 @@ struct CrontabConverter {
         }
     }
 
+    /// Returns whether a line has the form of an entry or of a variable.
+    static func isWellFormed(_ line: InputLine) -> Bool {
+        Self.entry(line) != nil || line.text.has("=")
+    }
+
     /// Splits an entry into its time fields and the rest, or returns `nil` for another line.
     private static func entry(_ line: InputLine) -> (times: [String], rest: String)? {
         // In cronie, a leading `-` only turns off logging.

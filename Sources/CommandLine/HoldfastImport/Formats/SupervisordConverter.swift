@@ -6,6 +6,7 @@ enum SupervisordConverter {
         for section in sections where section.kind == "include" {
             sections += Self.included(by: section, context)
         }
+        sections = Self.mergingPrograms(sections, context)
         func settings(of title: String) -> [String: SupervisordSection.Setting] {
             sections.filter { $0.title == title }.reduce(into: [:]) {
                 // The settings are expanded later, with the directory of a program's own file.
@@ -63,6 +64,30 @@ enum SupervisordConverter {
             default: context.warn(section.line, "This section is unknown. Check its spelling.")
             }
         }
+    }
+
+    /// Merges the sections of each program, as supervisord does: a later setting replaces an earlier one.
+    private static func mergingPrograms(_ sections: [SupervisordSection], _ context: ImportContext)
+        -> [SupervisordSection]
+    {
+        var (merged, indices) = ([SupervisordSection](), [String: Int]())
+        for section in sections {
+            guard section.kind == "program", let index = indices[section.title] else {
+                indices[section.title] = merged.count
+                merged.append(section)
+                continue
+            }
+            let here = section.directory.substituting("%", with: "%%")
+            for (name, setting) in section.settings {
+                merged[index].settings[name] = .init(
+                    value: setting.value.replacing("%(here)s", with: here), line: setting.line)
+            }
+            context.warn(
+                section.line,
+                "An earlier section has the same name. As in supervisord, they are one program, and "
+                    + "the later settings apply.")
+        }
+        return merged
     }
 
     private static func included(by section: SupervisordSection, _ context: ImportContext)

@@ -8,6 +8,8 @@ package struct ImportHostFacts: Sendable {
     var userName = "root"
     var hostName = "localhost"
     var workingDirectory = "/"
+    /// The directory that has the machine's `/etc`, `/usr` and `/var`, without a final slash.
+    var root = ""
     /// The name of the machine's time zone, or `nil` if it cannot be determined.
     var timeZone: String? = "UTC"
     /// The files that can set the machine's locale, of which the first that sets one applies.

@@ -1,3 +1,4 @@
+internal import Glibc
 internal import HoldfastCore
 
 /// Text operations that work on bytes, as the programs whose files are imported do.
@@ -34,6 +35,9 @@ extension String {
     }
 
     func has(_ scalar: Unicode.Scalar) -> Bool { self.unicodeScalars.contains(scalar) }
+
+    /// Returns whether a file name matches a glob(7) pattern.
+    func matches(_ pattern: String) -> Bool { fnmatch(pattern, self, FNM_PERIOD) == 0 }
 
     func has(anyOf scalars: String) -> Bool { self.unicodeScalars.contains(where: scalars.has) }
 

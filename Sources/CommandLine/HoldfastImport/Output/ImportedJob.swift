@@ -132,6 +132,13 @@ struct ImportedJob {
         self.warn(line, "The job is commented out. " + advice)
     }
 
+    /// Comments out a job that the original program does not run.
+    mutating func markAsUnused(because reason: String) {
+        self.disable(
+            InputLine(file: self.origin.file),
+            "The original does not run, because \(reason). Keep it only if it should run now.")
+    }
+
     private mutating func add(_ comment: ImportComment) {
         // Hash only the position, because many comments can refer to one long line.
         var key = comment

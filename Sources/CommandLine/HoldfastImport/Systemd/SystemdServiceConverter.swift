@@ -402,10 +402,11 @@ final class SystemdServiceConverter {
         }
         self.convertRunTimeouts(isScheduled: isScheduled)
 
-        if isScheduled { self.job.set("leftovers", "stop", origin, remark: "as in systemd") }
+        let runsToEnd = isScheduled || self.isOneShot && !self.isEnabled
+        if runsToEnd { self.job.set("leftovers", "stop", origin, remark: "as in systemd") }
         self.with("Service.KillMode") { directive throws(UnconvertibleValue) in
             guard directive.value == "process" || directive.value == "none" else { return }
-            if isScheduled { self.job.fields["leftovers"] = nil }
+            if runsToEnd { self.job.fields["leftovers"] = nil }
             throw UnconvertibleValue(
                 "Holdfast stops all processes of a job, so none can outlive it. Make a process "
                     + "that must survive a job of its own.")

@@ -1,12 +1,7 @@
 /// Finds the services, timers and drop-ins that belong together, and converts them.
 final class SystemdUnitLoader {
-    /// The directories of system units, from the highest priority to the lowest.
-    private static let systemDirectories = ["/etc", "/run", "/usr/local/lib", "/usr/lib", "/lib"]
-        .map { $0 + "/systemd/system" }
-    private static let otherTypes =
-        "socket target mount automount path swap slice scope device".words
-
     private let context: ImportContext
+    private var installation: SystemdInstallation { SystemdInstallation(self.context.host) }
     /// The units to convert, in the order in which they were given.
     private var units: [(name: String, file: InputText)] = []
     /// The drop-ins that were given, by the name of their directory without `.d`.
@@ -55,13 +50,14 @@ final class SystemdUnitLoader {
             return self.context.warn(file.whole, "There are too many units. Import them in parts.")
         }
         var name = path.fileName
-        if name.hasSuffix(".conf"),
+        if name.hasSuffix(".conf")
+            || SystemdInstallation.isAmongDropIns(self.context.host.absolute(path)),
             let unit = self.context.host.absolute(path).directoryName.fileName.before(".d")
                 ?? self.units.last?.name
         {
             return self.dropIns[unit, default: []].append(file)
         }
-        if Self.otherTypes.contains(where: { name.hasSuffix("." + $0) }) {
+        if SystemdInstallation.otherTypes.contains(where: { name.hasSuffix("." + $0) }) {
             return self.context.warn(
                 file.whole,
                 "Only services and timers are imported. Leave this unit in systemd. For a "
@@ -87,7 +83,7 @@ final class SystemdUnitLoader {
             guard let stem = name.before(".service") else { continue }
             self.addNeighbor(stem + ".timer", of: file)
         }
-        var timers: [String: [SystemdUnit]] = [:]
+        var timers: [String: [(unit: SystemdUnit, reasonForDisuse: String?)]] = [:]
         for (name, file) in self.units where name.hasSuffix(".timer") {
             guard !self.hasInstance(name), self.hasCapacity(for: file) else { continue }
             var timer = self.load(name, file)
@@ -99,25 +95,28 @@ final class SystemdUnitLoader {
                 self.addNeighbor(service, of: file)
             }
             if service.hasSuffix(".service"), self.units.contains(where: { $0.name == service }) {
-                timers[service, default: []].append(timer)
+                timers[service, default: []].append((timer, self.reasonForDisuse(of: timer, file)))
             } else {
                 self.context.warn(
                     file.whole, "The service of this timer was not found. Pass its file too.")
             }
         }
+        let required = self.requiredUnits
         for (name, file) in self.units where name.hasSuffix(".service") && !self.context.isFull {
             guard !self.hasInstance(name), self.hasCapacity(for: file) else { continue }
             let service = SystemdServiceConverter(self.load(name, file), self.context)
             let socket = service.unit.stem + ".socket"
+            var isStartedByOther = required.contains(name)
             if let path = self.directories(of: file).map({ $0 + "/" + socket })
                 .first(where: self.context.host.exists)
             {
+                isStartedByOther = true
                 service.job.warn(
                     InputLine(file: path),
                     "Holdfast passes no sockets to a job. Make the program listen by itself, and "
                         + "set 'port' or 'socket'.")
             }
-            service.convert(timers: timers[name] ?? [])
+            self.convert(service, file, timers: timers[name] ?? [], isStartedByOther)
         }
         for (name, files) in self.dropIns.sorted(by: { $0.key < $1.key })
         where !self.usedDropIns.contains(name) {
@@ -126,6 +125,47 @@ final class SystemdUnitLoader {
                     file.whole, "The unit of this drop-in is missing. Pass its file too.")
             }
         }
+    }
+
+    /// Converts a service with the timers that systemd uses, or as a comment if nothing starts it.
+    private func convert(
+        _ service: SystemdServiceConverter, _ file: InputText,
+        timers: [(unit: SystemdUnit, reasonForDisuse: String?)], _ isStartedByOther: Bool
+    ) {
+        let used = timers.filter { $0.reasonForDisuse == nil }.map(\.unit)
+        let isDisabled = self.installation.isDisabled(service.unit)
+        var reason = self.reasonToIgnore(file)
+        if reason == nil, used.isEmpty, isDisabled || !service.isEnabled {
+            reason = timers.first?.reasonForDisuse
+            if reason == nil, isDisabled, !isStartedByOther {
+                reason = "\(service.unit.name) is neither enabled nor running"
+            }
+        }
+        if let reason {
+            if !self.context.isCommentingOut { service.job.markAsUnused(because: reason) }
+            return service.convert(timers: timers.map(\.unit))
+        }
+        for case (let timer, let reason?) in timers {
+            service.job.warn(timer.origin, "The timer is left out, because \(reason).")
+        }
+        service.convert(timers: used)
+    }
+
+    private func reasonToIgnore(_ file: InputText) -> String? {
+        file.path.flatMap { self.installation.reasonToIgnore(self.context.host.absolute($0)) }
+    }
+
+    private func reasonForDisuse(of timer: SystemdUnit, _ file: InputText) -> String? {
+        self.reasonToIgnore(file)
+            ?? (self.installation.isDisabled(timer) ? "\(timer.name) is not enabled" : nil)
+    }
+
+    /// The names of the units that another imported unit starts with itself.
+    private var requiredUnits: Set<String> {
+        let settings = self.units.lazy.flatMap(\.file.lines).compactMap { $0.text.cut(at: "=") }
+        return Set(
+            settings.filter { ["Wants", "Requires", "BindsTo", "Upholds"].contains($0.0.trimmed) }
+                .flatMap(\.1.words))
     }
 
     private func hasCapacity(for file: InputText) -> Bool {
@@ -161,9 +201,7 @@ final class SystemdUnitLoader {
 
     /// Returns the directories in which systemd would look for the relatives of `file`.
     private func directories(of file: InputText) -> [String] {
-        guard let directory = file.path?.directoryName else { return [] }
-        let isInstalled = Self.systemDirectories.contains(self.context.host.absolute(directory))
-        return isInstalled ? Self.systemDirectories : [directory]
+        file.path.map(self.installation.directories) ?? []
     }
 
     private func read(_ path: String, for unit: InputText) -> InputText? {
