@@ -203,6 +203,10 @@ package final class EtcdClient: StoreClient {
         // Only etcd's own messages are shown. A proxy's error page could quote the request.
         let text = String(decoding: response.body.prefix(200), as: UTF8.self)
         let message = document?["message"]?.text ?? document?["error"]?.text ?? text
+        // gRPC's code 14 means "unavailable". Without etcd's prefix, it comes from the gateway.
+        if document?["code"]?.text == "14", !message.hasPrefix("etcdserver: ") {
+            throw Failure(error: self.gatewayFailure(message), message: message)
+        }
         throw Failure(error: self.explain(message, status: response.status), message: message)
     }
 
@@ -252,6 +256,17 @@ package final class EtcdClient: StoreClient {
             error: StoreError(
                 "the server at \(self.endpoint) does not respond like etcd",
                 advice: "set 'engine.etcd.endpoints' to the client URLs of etcd 3.4 or later"))
+    }
+
+    /// Explains that the JSON gateway cannot connect to its own server, although `etcdctl` may work.
+    private func gatewayFailure(_ message: String) -> StoreError {
+        let cause = String(decoding: message.utf8.prefix { $0 >= 0x20 }.prefix(200), as: UTF8.self)
+        let certificate =
+            ". If etcd requires client certificates, the gateway presents etcd's own, so issue that "
+            + "with 'extendedKeyUsage=serverAuth,clientAuth'"
+        return StoreError(
+            "the JSON gateway of etcd at \(self.endpoint) cannot reach its own server: \(cause)",
+            advice: "check the log of etcd" + (self.endpoint.usesTLS ? certificate : ""))
     }
 
     private func explain(_ message: String, status: UInt) -> StoreError {

@@ -220,6 +220,11 @@ final class EtcdConnection {
             return StoreError(
                 "etcd at \(endpoint) did not accept this host's client certificate",
                 advice: "set 'engine.etcd.certificate' and 'key' to a pair that etcd trusts")
+        case is HTTPParserError:
+            return StoreError(
+                "etcd at \(endpoint) does not respond with HTTP/1.1",
+                advice: "if etcd has --listen-client-http-urls, list those URLs in "
+                    + "'engine.etcd.endpoints'. Otherwise, \(scheme)")
         case ResponseCollector.Failure.tooLarge:
             return StoreError("the response of etcd at \(endpoint) is too large", advice: check)
         default:
@@ -228,7 +233,8 @@ final class EtcdConnection {
                 endpoint.usesTLS ? ", and whether etcd accepts this host's client certificate" : ""
             return StoreError(
                 "etcd at \(endpoint) closed the connection without a valid response",
-                advice: "\(check). If it is, \(scheme)\(certificate)")
+                advice: "\(check). If it is, \(scheme)\(certificate). If etcd has "
+                    + "--listen-client-http-urls, use those URLs")
         }
     }
 }

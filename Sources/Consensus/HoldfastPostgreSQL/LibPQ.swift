@@ -24,8 +24,10 @@ struct LibPQ: @unchecked Sendable {
         @convention(c) (Handle, NoticeReceiver, UnsafeMutableRawPointer?) -> UnsafeRawPointer?
     let sendQuery:
         @convention(c) (Handle, Text, CInt, Numbers, Texts, Numbers, Numbers, CInt) -> CInt
-    let enterPipelineMode: @convention(c) (Handle) -> CInt
-    let sendSync: @convention(c) (Handle) -> CInt
+    let sendSimpleQuery: @convention(c) (Handle, Text) -> CInt
+    let transactionStatus: @convention(c) (Handle) -> CInt
+    /// The functions for pipelines, which libpq has from version 14.
+    let pipeline: (enter: @convention(c) (Handle) -> CInt, sync: @convention(c) (Handle) -> CInt)?
     let flush: @convention(c) (Handle) -> CInt
     let consumeInput: @convention(c) (Handle) -> CInt
     let isBusy: @convention(c) (Handle) -> CInt
@@ -43,7 +45,7 @@ struct LibPQ: @unchecked Sendable {
         var failure: StoreError {
             StoreError(
                 "cannot load libpq: \(dlerror().map { String(cString: $0) } ?? "unknown error")",
-                advice: "install version 14 or later, on Debian with 'apt install libpq5'")
+                advice: "install it with 'apt install libpq5' or 'dnf install libpq'")
         }
         guard let library = dlopen("libpq.so.5", RTLD_NOW | RTLD_LOCAL) else { throw failure }
         func find<Function>(_ name: String) throws(StoreError) -> Function {
@@ -60,8 +62,9 @@ struct LibPQ: @unchecked Sendable {
         self.setNonblocking = try find("PQsetnonblocking")
         self.setNoticeReceiver = try find("PQsetNoticeReceiver")
         self.sendQuery = try find("PQsendQueryParams")
-        self.enterPipelineMode = try find("PQenterPipelineMode")
-        self.sendSync = try find("PQpipelineSync")
+        self.sendSimpleQuery = try find("PQsendQuery")
+        self.transactionStatus = try find("PQtransactionStatus")
+        self.pipeline = try? (find("PQenterPipelineMode"), find("PQpipelineSync"))
         self.flush = try find("PQflush")
         self.consumeInput = try find("PQconsumeInput")
         self.isBusy = try find("PQisBusy")

@@ -46,7 +46,7 @@ extension PostgreSQLClient {
                 StoreFinding.warning)
         do {
             return findings + (try Self.checkSolePrimary(writable))
-                + (try Self.checkDurability(
+                + (try self.checkDurability(
                     primary, hasOtherServers: servers.count > writable.count))
                 + (try Self.checkTables(primary))
         } catch {
@@ -115,22 +115,17 @@ extension PostgreSQLClient {
         return [.failure(error)]
     }
 
-    private static func checkDurability(_ connection: PostgreSQLConnection, hasOtherServers: Bool)
+    private func checkDurability(_ connection: PostgreSQLConnection, hasOtherServers: Bool)
         throws(Failure) -> [StoreFinding]
     {
-        let required = ["fsync", "full_page_writes", "synchronous_commit"]
-        let names = required + ["server_version_num", "synchronous_standby_names", "autovacuum"]
+        let names = [
+            "fsync", "full_page_writes", "synchronous_commit", "server_version_num",
+            "synchronous_standby_names", "autovacuum",
+        ]
         let values = try Self.select(names.map { "current_setting('\($0)')" }, connection)
         let settings = Dictionary(uniqueKeysWithValues: zip(names, values))
         let server = "PostgreSQL at \(connection.name)"
-        var findings: [StoreFinding] = required.filter { settings[$0] == "off" }.map {
-            .failure(
-                StoreError(
-                    "\(server) has '\($0) = off', so a crash can lose acknowledged commits",
-                    advice: "set it to 'on'" + ($0 == required[2] ? ", at least for this user" : "")
-                ))
-        }
-        if findings.isEmpty { findings.append(.passed("PostgreSQL keeps its commits in a crash")) }
+        var findings = self.checkCrashSafety(settings, of: server)
         if settings["server_version_num"].flatMap({ Int($0) }) ?? 0 < Self.oldestVersion {
             findings.append(
                 .failure(StoreError("\(server) is too old", advice: "use version 12 or later")))
@@ -154,12 +149,41 @@ extension PostgreSQLClient {
         return findings
     }
 
+    private func checkCrashSafety(_ settings: [String: String], of server: String) -> [StoreFinding]
+    {
+        let loss = "so a crash can lose acknowledged commits"
+        let override = "set 'engine.postgresql.durable_storage: true'"
+        var findings: [StoreFinding] = []
+        if settings["fsync"] == "off", !self.settings.hasDurableStorage {
+            let error = StoreError(
+                "\(server) has 'fsync = off', \(loss)",
+                advice: "set it to 'on'. If the storage keeps commits by other means, \(override)")
+            findings.append(.failure(error))
+        }
+        if settings["synchronous_commit"] == "off" {
+            let error = StoreError(
+                "\(server) has 'synchronous_commit = off', \(loss)",
+                advice: "set it to 'on', at least for this user")
+            findings.append(.failure(error))
+        }
+        if settings["full_page_writes"] == "off", !self.settings.hasDurableStorage {
+            let error = StoreError(
+                "\(server) has 'full_page_writes = off', which needs storage that never writes a "
+                    + "part of a page, such as ZFS",
+                advice: "if it has such storage, \(override). Otherwise, set it to 'on'")
+            findings.append(.warning(error))
+        }
+        guard findings.isEmpty else { return findings }
+        let source = self.settings.hasDurableStorage ? ", according to 'durable_storage'" : ""
+        return [.passed("PostgreSQL keeps its commits in a crash" + source)]
+    }
+
     /// Creates any missing tables and tries every statement, in a transaction that is rolled back.
     private static func checkTables(_ connection: PostgreSQLConnection) throws(Failure)
         -> [StoreFinding]
     {
         // After a failure, closing the connection rolls the transaction back.
-        try connection.run("BEGIN", by: Self.deadline)
+        try connection.begin(by: Self.deadline)
         try connection.run("SAVEPOINT probe", by: Self.deadline)
         let created = try Self.createTables(connection, by: Self.deadline)
         let conditions = [

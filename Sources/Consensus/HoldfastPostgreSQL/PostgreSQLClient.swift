@@ -115,7 +115,7 @@ package final class PostgreSQLClient: StoreClient {
                 return StoreResponse(head: nil)
             }
         }
-        try connection.run("BEGIN", by: deadline)
+        try connection.begin(by: deadline)
         _ = try Self.createTables(connection, by: deadline)
         try connection.run("COMMIT", by: deadline)
         return try Self.perform(call, cluster, connection, by: deadline)

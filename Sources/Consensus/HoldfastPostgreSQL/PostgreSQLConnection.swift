@@ -42,20 +42,24 @@ final class PostgreSQLConnection: @unchecked Sendable {
         var wasReplicationCanceled = false
     }
 
-    /// The statement that precedes every other one, and changes the settings of its transaction.
+    /// Returns the statement that precedes every other one, and changes the settings of its transaction.
     ///
     /// Without the lock timeout, each retry of a blocked call would occupy one more of the server's
     /// connections. The keepalives end the session of a host that dies while it holds a lock.
-    private static let prelude = """
-        SELECT pg_catalog.set_config('lock_timeout', $1, true), \
-        pg_catalog.set_config('tcp_keepalives_idle', '1', true), \
-        pg_catalog.set_config('tcp_keepalives_interval', '1', true), \
-        pg_catalog.set_config('tcp_keepalives_count', '2', true), \
-        pg_catalog.set_config('tcp_user_timeout', '3s', true), \
-        pg_catalog.set_config('client_min_messages', 'warning', true), \
-        CASE pg_catalog.current_setting('synchronous_commit') \
-        WHEN 'off' THEN pg_catalog.set_config('synchronous_commit', 'on', true) END
-        """
+    private static func prelude(by deadline: DispatchTime) -> String {
+        let remaining =
+            Int64(deadline.uptimeNanoseconds) - Int64(DispatchTime.now().uptimeNanoseconds)
+        return """
+            SELECT pg_catalog.set_config('lock_timeout', '\(max(1, remaining / 1_000_000 * 3 / 4))ms', true), \
+            pg_catalog.set_config('tcp_keepalives_idle', '1', true), \
+            pg_catalog.set_config('tcp_keepalives_interval', '1', true), \
+            pg_catalog.set_config('tcp_keepalives_count', '2', true), \
+            pg_catalog.set_config('tcp_user_timeout', '3s', true), \
+            pg_catalog.set_config('client_min_messages', 'warning', true), \
+            CASE pg_catalog.current_setting('synchronous_commit') \
+            WHEN 'off' THEN pg_catalog.set_config('synchronous_commit', 'on', true) END
+            """
+    }
 
     /// Connects with the given options of libpq.
     ///
@@ -68,7 +72,7 @@ final class PostgreSQLConnection: @unchecked Sendable {
         (self.name, self.library, self.handle) = (name, library, handle)
         self.notices.initialize(to: Notices(field: library.errorField))
         guard library.status(handle) == 0, library.setNonblocking(handle, 1) == 0,
-            library.enterPipelineMode(handle) == 1
+            library.pipeline?.enter(handle) ?? 1 == 1
         else { throw self.connectionFailure }
         let receiver: LibPQ.NoticeReceiver = { context, notice in
             guard let notices = context?.assumingMemoryBound(to: Notices.self) else { return }
@@ -94,8 +98,10 @@ final class PostgreSQLConnection: @unchecked Sendable {
     /// Whether the connection is idle, and the server has neither closed it nor announced that.
     var isUsable: Bool {
         var entry = pollfd(fd: self.library.socket(self.handle), events: Int16(POLLIN), revents: 0)
-        return entry.fd >= 0 && poll(&entry, 1, 0) == 0
+        return entry.fd >= 0 && !self.isInTransaction && poll(&entry, 1, 0) == 0
     }
+
+    private var isInTransaction: Bool { self.library.transactionStatus(self.handle) != 0 }
 
     /// Whether the last statement has committed without waiting for the synchronous standbys.
     var wasReplicationCanceled: Bool { self.notices.pointee.wasReplicationCanceled }
@@ -107,20 +113,72 @@ final class PostgreSQLConnection: @unchecked Sendable {
 
     /// Runs a statement and returns its rows, once its transaction has ended.
     ///
-    /// The prelude is sent in the same packet, unless `keepsSettings` is set.
+    /// The prelude precedes it, unless `keepsSettings` is set. The parameters are never part of the
+    /// text, because the server writes the text of a failed statement to its log.
     @discardableResult
     func run(
         _ statement: String, _ parameters: [Parameter] = [], keepsSettings: Bool = false,
         by deadline: DispatchTime
     ) throws(Failure) -> [Row] {
         self.notices.pointee = Notices(field: self.library.errorField)
-        let remaining =
-            Int64(deadline.uptimeNanoseconds) - Int64(DispatchTime.now().uptimeNanoseconds)
-        let lockTimeout = Parameter.text("\(max(1, remaining / 1_000_000 * 3 / 4))ms")
-        guard keepsSettings || self.send(Self.prelude, [lockTimeout]),
-            self.send(statement, parameters),
-            self.library.sendSync(self.handle) == 1
-        else { throw self.connectionFailure }
+        let prelude = keepsSettings ? nil : Self.prelude(by: deadline)
+        guard let pipeline = self.library.pipeline else {
+            return try self.runInSteps(statement, parameters, after: prelude, by: deadline)
+        }
+        return try self.receiveRows(by: deadline) {
+            prelude.map { self.send($0, []) } != false && self.send(statement, parameters)
+                && pipeline.sync(self.handle) == 1
+        }
+    }
+
+    /// Starts a transaction, which lasts until the statement `COMMIT`.
+    func begin(by deadline: DispatchTime) throws(Failure) {
+        try self.run("BEGIN", keepsSettings: true, by: deadline)
+    }
+
+    /// Fails unless the server accepts writes.
+    ///
+    /// libpq would judge that by the parameters of the login, which a pooler repeats from an earlier one.
+    func requireWritable(by deadline: DispatchTime) throws(Failure) {
+        let rows = try self.run(
+            "SELECT pg_catalog.current_setting('transaction_read_only')", keepsSettings: true,
+            by: deadline)
+        guard rows != [[Array("off".utf8)]] else { return }
+        throw Failure(
+            error: StoreError(
+                "PostgreSQL at \(self.name) is read-only", advice: Self.primaryAdvice),
+            code: Self.readOnlyCode)
+    }
+
+    /// Runs a statement in three round trips, for a libpq that has no pipelines.
+    private func runInSteps(
+        _ statement: String, _ parameters: [Parameter], after prelude: String?,
+        by deadline: DispatchTime
+    ) throws(Failure) -> [Row] {
+        func execute(_ text: String) throws(Failure) {
+            _ = try self.receiveRows(by: deadline) {
+                self.library.sendSimpleQuery(self.handle, text) == 1
+            }
+        }
+        let ownsTransaction = prelude != nil && !self.isInTransaction
+        do {
+            if let prelude { try execute((ownsTransaction ? "BEGIN; " : "") + prelude) }
+            let rows = try self.receiveRows(by: deadline) { self.send(statement, parameters) }
+            if ownsTransaction { try execute("COMMIT") }
+            return rows
+        } catch {
+            if ownsTransaction, !error.code.isEmpty, self.isInTransaction {
+                try? execute("ROLLBACK")
+            }
+            throw error
+        }
+    }
+
+    /// Calls `send`, waits for all of its results, and returns the rows of the last.
+    private func receiveRows(by deadline: DispatchTime, after send: () -> Bool) throws(Failure)
+        -> [Row]
+    {
+        guard send() else { throw self.connectionFailure }
         let (commandOK, tuplesOK, sync): (CInt, CInt, CInt) = (1, 2, 10)
         var (rows, failure) = ([Row](), Failure?.none)
         // The commit can still fail after the rows have arrived.
@@ -130,7 +188,8 @@ final class PostgreSQLConnection: @unchecked Sendable {
                 guard self.library.status(self.handle) == 0, .now() < deadline else {
                     throw failure ?? Self.timeout(at: self.name)
                 }
-                continue
+                // Only a pipeline has results after the end of a statement.
+                if self.library.pipeline == nil { break } else { continue }
             }
             defer { self.library.clear(result) }
             let status = self.library.resultStatus(result)
@@ -207,15 +266,11 @@ final class PostgreSQLConnection: @unchecked Sendable {
             ("certificate", tls), ("private key", tls), ("SSL", tls),
             ("does not exist", "create it, or correct 'engine.postgresql.url'"),
         ]
-        let isStandby = ["read-only", "hot standby"].contains(where: message.contains)
         return Failure(
             error: StoreError(
                 "cannot reach PostgreSQL at \(self.name): \(message)",
-                advice: isStandby
-                    ? Self.primaryAdvice
-                    : causes.first { message.contains($0.0) }?.1
-                        ?? "check that the server runs, and that this host can connect to it"),
-            code: isStandby ? Self.readOnlyCode : "")
+                advice: causes.first { message.contains($0.0) }?.1
+                    ?? "check that the server runs, and that this host can connect to it"))
     }
 
     private static let readOnlyCode = "25006"

@@ -51,7 +51,8 @@ final class PrimaryLocator: Sendable {
         self.passwordFile = settings.passwordFile
         var common = try self.library.options(in: settings.url)
         common.merge(["application_name": "holdfast", "connect_timeout": "2"]) { own, _ in own }
-        common["target_session_attrs"] = "read-write"
+        // `requireWritable` replaces this test.
+        common["target_session_attrs"] = "any"
         // The agent's user has no home directory with certificates.
         if common["sslmode"] == "verify-full", common["sslrootcert"] == nil {
             common["sslrootcert"] = Self.systemCertificates.first { access($0, R_OK) == 0 }
@@ -186,7 +187,11 @@ final class PrimaryLocator: Sendable {
         let outcome = Outcome { () throws(Failure) in
             var options = self.servers[index].options
             options["password"] = try self.readPassword()
-            return try PostgreSQLConnection(options, named: self.servers[index].name, self.library)
+            let connection = try PostgreSQLConnection(
+                options, named: self.servers[index].name, self.library)
+            let seconds = options["connect_timeout"].flatMap { UInt16($0) } ?? 0
+            try connection.requireWritable(by: .now() + .seconds(max(2, Int(seconds))))
+            return connection
         }
         self.attempts.withLock { $0[index] = .finished(outcome, at: .now()) }
         self.progress.signal()

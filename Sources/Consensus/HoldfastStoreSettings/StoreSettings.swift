@@ -21,6 +21,8 @@ package struct PostgreSQLSettings: Equatable, Sendable {
     /// A connection URI of libpq, without a password.
     package var url: String
     package var passwordFile: String?
+    /// Whether the server's storage keeps whole commits in a crash, even without `fsync`.
+    package var hasDurableStorage = false
 
     package init(url: String, passwordFile: String? = nil) {
         (self.url, self.passwordFile) = (url, passwordFile)

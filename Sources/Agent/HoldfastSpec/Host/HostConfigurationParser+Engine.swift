@@ -38,7 +38,7 @@ extension HostConfigurationParser {
         -> PostgreSQLSettings?
     {
         let table = YAMLFieldTable(
-            node, of: "postgresql", known: ["url", "password_file"],
+            node, of: "postgresql", known: ["url", "password_file", "durable_storage"],
             rejected: ["password": .notApplicable("put it into a file, and set 'password_file'")],
             &diagnostics)
         let example = "such as postgresql://holdfast@db/ops"
@@ -56,11 +56,15 @@ extension HostConfigurationParser {
         } else if scheme == nil || hasControlCharacters(url.value) {
             diagnostics.report(url.position, "'url' must be a connection URI, \(example)")
         }
-        return PostgreSQLSettings(
+        var settings = PostgreSQLSettings(
             url: url.value,
             passwordFile: table["password_file"].flatMap {
                 self.path($0, of: "password_file", &diagnostics)
             })
+        settings.hasDurableStorage =
+            table["durable_storage"].flatMap { diagnostics.parseBool($0, of: "durable_storage") }
+            ?? false
+        return settings
     }
 
     private func etcd(_ etcd: YAMLNode, _ diagnostics: inout DiagnosticCollector) -> EtcdSettings? {

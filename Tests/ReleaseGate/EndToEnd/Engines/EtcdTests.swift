@@ -117,6 +117,25 @@ extension EndToEndTests {
             }
         }
 
+        @Test("Init names a server certificate that the gateway cannot present as a client")
+        func certificateOnlyForServers() throws {
+            try Cluster.run(Self.options(1, .init(isSecured: true))) { cluster in
+                let etcd = try #require(cluster.etcd)
+                try cluster.expectCommand(
+                    """
+                    cd \(cluster.scratch.path)
+                    openssl req -x509 -key etcd-server.key -subj /O=etcd -CA etcd-ca.pem -CAkey etcd-ca.key \\
+                        -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:127.0.0.1 \\
+                        -addext extendedKeyUsage=serverAuth -out etcd-server.pem
+                    """)
+                etcd.kill()
+                try etcd.start()
+                try cluster.hosts[0].start()
+                try cluster.hosts[0].waitUntilResponding()
+                try cluster.expectCommand("holdfast init test", status: 78, prints: "clientAuth")
+            }
+        }
+
         @Test("Writes are refused before etcd is full, and work again after a compaction")
         func userCannotFill() throws {
             let options = Self.options(2, .init(flags: ["--quota-backend-bytes=16000000"]))

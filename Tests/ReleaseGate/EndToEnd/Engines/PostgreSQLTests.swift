@@ -42,7 +42,7 @@ extension EndToEndTests {
                 ] {
                     try expectRefusal(message, engine: good.replacing(old, with: new))
                 }
-                for setting in ["fsync", "full_page_writes", "synchronous_commit"] {
+                for setting in ["fsync", "synchronous_commit"] {
                     try database.set(setting, to: "off")
                     try expectRefusal("'\(setting) = off'")
                     try database.set(setting, to: nil)
@@ -63,6 +63,55 @@ extension EndToEndTests {
                 try cluster.expectCommand("holdfast init test", prints: "replicates asynchronously")
                 try database.run("SELECT pg_promote()", at: database.servers[1])
                 try cluster.expectCommand("holdfast doctor", status: 1, prints: "both writable")
+            }
+        }
+
+        @Test("A server without fsync needs the word that its storage is durable (V8)")
+        func durableStorage() throws {
+            try Cluster.run(.init(size: 1, postgresql: .init())) { cluster in
+                let (database, host) = (try #require(cluster.postgresql), cluster.hosts[0])
+                try database.set("full_page_writes", to: "off")
+                try host.start()
+                try host.waitUntilResponding()
+                try cluster.expectCommand("holdfast init test", prints: "such as ZFS")
+                try database.set("fsync", to: "off")
+                try cluster.expectCommand("holdfast doctor", status: 1, prints: "durable_storage")
+                try host.configure(
+                    "engine",
+                    database.configuration.replacing("}}", with: ", durable_storage: true}}"))
+                try host.restartAgent()
+                try cluster.waitUntilServing()
+                try cluster.expectCommand(
+                    "holdfast doctor", prints: "according to 'durable_storage'")
+            }
+        }
+
+        @Test("A libpq without pipelines, such as RHEL 9's, serves a cluster")
+        func withoutPipelines() throws {
+            try Cluster.run(.init(size: 2, postgresql: .init())) { cluster in
+                let (database, directory) = (try #require(cluster.postgresql), cluster.scratch.path)
+                // The copy has other names for the functions that came with version 14.
+                try cluster.expectCommand(
+                    "sed s/ipeline/ipelinX/g /usr/lib/*/libpq.so.5 | "
+                        + "install -D -m 644 /dev/stdin \(directory)/lib/libpq.so.5")
+                for host in cluster.hosts {
+                    host.agentEnvironment = ["LD_LIBRARY_PATH=\(directory)/lib"]
+                }
+                try cluster.form()
+                try database.set("log_statement", to: "all")
+                try cluster.retryUntilSuccess(
+                    "grep -q 'statement: BEGIN; SELECT' \(directory)/*.log")
+                try database.set("log_statement", to: nil)
+                try cluster.expectCommand("holdfast kv put kept 1 && holdfast doctor")
+                let locked = try database.run(
+                    "BEGIN", "LOCK holdfast.holdfast_heads", "SELECT pg_sleep(12)",
+                    "SELECT count(*) FROM pg_locks WHERE NOT granted")
+                #expect(Int(locked.filter(\.isNumber)) ?? .max <= 6)
+                try cluster.waitUntilServing()
+                cluster.hosts[0].kill()
+                try cluster.retryUntilSuccess(
+                    "holdfast kv get kept && holdfast kv put late 1 --replace", at: cluster.hosts[1]
+                )
             }
         }
 
