@@ -22,6 +22,19 @@ enum ContainerPrerequisites {
         }
     }
 
+    /// Throws an error if this version of Podman cannot run the container.
+    static func check(version: [Int], _ options: ContainerOptions) throws(ContainerError) {
+        let name = "Podman " + version.map(String.init).joined(separator: ".")
+        guard !version.lexicographicallyPrecedes([4, 3]) else {
+            throw ContainerError("\(name) is too old; install version 4.3 or later")
+        }
+        guard version.lexicographicallyPrecedes([6]) || !options.hasPrivateNetwork else {
+            throw ContainerError(
+                "\(name) cannot use slirp4netns, which 'container.ports' needs; install version 5, "
+                    + "or remove that field to use the host's network")
+        }
+    }
+
     private static func require(_ program: String, from package: String) throws(ContainerError) {
         guard Processes.find(program) == nil else { return }
         throw ContainerError("\(program) is not installed; install the package '\(package)'")

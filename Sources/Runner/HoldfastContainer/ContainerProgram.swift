@@ -41,7 +41,7 @@ package struct ContainerProgram {
             cleanUp = registration.remove
             let program = Self(
                 options: options, notifications: notifications, registration: registration,
-                podman: try Podman(directory: registration.stateDirectory, home: options.home))
+                podman: try Podman(for: registration, home: options.home))
             cleanUp = { program.cleanUp(hasContainer: false) }
             if let signal = try program.prepare() { return 128 + signal }
             cleanUp = { program.cleanUp(hasContainer: true) }
@@ -61,6 +61,7 @@ package struct ContainerProgram {
     ///
     /// - Returns: The signal that interrupted the preparation, if any.
     private func prepare() throws(ContainerError) -> Int32? {
+        try ContainerPrerequisites.check(version: self.podman.version(), self.options)
         try self.podman.prepareMounts()
         ContainerRegistration.forEachAbandoned(home: self.options.home) {
             if self.podman.remove($0.name) { $0.remove() }
@@ -132,8 +133,6 @@ package struct ContainerProgram {
             // An image's health check would run in a systemd timer, outside the run.
             "--no-healthcheck", "--systemd=false", "--sdnotify=ignore",
             "--log-driver=passthrough",
-            // Each VOLUME of the image gets an anonymous volume, which is removed with the container.
-            "--image-volume=bind",
             // A bridge would need firewall rules, which outlive the run.
             self.options.hasPrivateNetwork
                 ? "--network=slirp4netns:allow_host_loopback=true" : "--network=host",
@@ -258,6 +257,7 @@ package struct ContainerProgram {
 
     private func cleanUp(hasContainer: Bool) {
         let isRemoved = !hasContainer || self.podman.remove(self.registration.name)
+        if !hasContainer { self.podman.removeUnusedVolumes(of: self.registration.name) }
         // The pause process of rootless Podman ignores every other signal.
         Self.killDescendants()
         if isRemoved { self.registration.remove() }

@@ -7,14 +7,24 @@ import Glibc
 /// SIGKILL: rootless Podman then refuses every command until `podman system migrate`.
 struct Podman {
     let directory: String
+    /// The directory beside the image store that has a subdirectory for the volumes of each container.
+    ///
+    /// The state directory is no place for them, because it is usually in memory.
+    private let volumeStore: String
     private let environment: [String]
 
     /// Creates the state directory and the configuration, which replaces every containers.conf.
-    init(directory: String, home: String) throws(ContainerError) {
+    init(for container: ContainerRegistration, home: String) throws(ContainerError) {
+        let directory = container.stateDirectory
         guard mkdir(directory, 0o700) == 0 else {
             throw ContainerError(cannot: "create \(directory)")
         }
         self.directory = directory
+        let store = (geteuid() == 0 ? "/var/lib" : home + "/.local/share") + "/containers"
+        self.volumeStore = store + "/holdfast-volumes"
+        for path in [store, self.volumeStore] where mkdir(path, 0o700) != 0 && errno != EEXIST {
+            throw ContainerError(cannot: "create \(path)")
+        }
         // Without a session bus, rootless Podman cannot move its processes to a systemd scope.
         let noBus = "DBUS_SESSION_BUS_ADDRESS=unix:path=/dev/null"
         self.environment = [
@@ -37,10 +47,33 @@ struct Podman {
             runtime = "crun"
             static_dir = "\(directory)/libpod"
             tmp_dir = "\(directory)/libpod/tmp"
-            volume_path = "\(directory)/volumes"
+            volume_path = \(Self.quoted(self.volumeStore + "/" + container.name))
 
             """
         try Files.write(configuration, to: directory + "/containers.conf")
+    }
+
+    /// Returns a TOML string.
+    private static func quoted(_ text: String) -> String {
+        let scalars = text.unicodeScalars.map {
+            "\"\\".unicodeScalars.contains($0) ? "\\\($0)" : "\($0)"
+        }
+        return "\"\(scalars.joined())\""
+    }
+
+    /// Returns the numbers of the installed version, such as `[4, 3, 1]`.
+    func version() throws(ContainerError) -> [Int] {
+        let file = self.directory + "/version"
+        let status = Processes.wait(
+            for: try Processes.start(
+                ["podman", "--version"], environment: self.environment, errorFile: self.errorFile,
+                outputFile: file))
+        // The output is like "podman version 5.4.2-dev".
+        let numbers = Files.read(file).split { !$0.isNumber }.prefix(3).compactMap { Int($0) }
+        guard status == 0, numbers.count >= 2 else {
+            throw ContainerError("'podman --version' failed: \(self.lastError)")
+        }
+        return numbers
     }
 
     /// The file that holds the error output of the last command that was not attached.
@@ -77,9 +110,14 @@ struct Podman {
         }
     }
 
-    /// Removes a container from the image store, and returns whether it is gone.
+    /// Removes a container from the image store, with its volumes, and returns whether it is gone.
     func remove(_ name: String) -> Bool {
-        (try? self.run(["rm", "--force", "--volumes", "--ignore", "--time=0", name])) == 0
+        guard (try? self.run(["rm", "--force", "--volumes", "--ignore", "--time=0", name])) == 0
+        else { return false }
+        let volumes = self.volumeStore + "/" + name
+        // This instance does not know the volumes of a run that was killed.
+        return rmdir(volumes) == 0 || errno == ENOENT
+            || (try? self.runAsOwner(["rm", "-rf", "--one-file-system", "--", volumes])) == 0
     }
 
     /// Gives Podman a mount namespace that ends with the run, so that no mount outlives SIGKILL.
@@ -102,15 +140,18 @@ struct Podman {
     }
 
     private func mount(_ arguments: [String]) throws(ContainerError) {
-        let command = ["mount", "--no-mtab"] + arguments
-        let pid =
-            if geteuid() == 0 {
-                try Processes.start(command, environment: [], errorFile: self.errorFile)
-            } else {
-                try self.start(["unshare"] + command)
-            }
-        guard Processes.wait(for: pid) == 0 else {
+        guard try self.runAsOwner(["mount", "--no-mtab"] + arguments) == 0 else {
             throw ContainerError("cannot prepare Podman: \(self.lastError)")
         }
     }
+
+    /// Runs a program with the rights of root over the user's containers, and returns its exit status.
+    private func runAsOwner(_ command: [String]) throws(ContainerError) -> Int32 {
+        guard geteuid() == 0 else { return try self.run(["unshare"] + command) }
+        return Processes.wait(
+            for: try Processes.start(command, environment: [], errorFile: self.errorFile))
+    }
+
+    /// Removes the directory for the volumes of a container that was never created.
+    func removeUnusedVolumes(of name: String) { rmdir(self.volumeStore + "/" + name) }
 }

@@ -12,15 +12,16 @@ enum Processes {
 
     /// Starts an installed program with no blocked signals, and returns its process ID.
     ///
-    /// If `errorFile` is set, standard error goes to that file and standard output is discarded.
+    /// If `errorFile` is set, standard error goes to that file and standard output to `outputFile`.
     static func start(
-        _ command: [String], environment: [String], errorFile: String?
+        _ command: [String], environment: [String], errorFile: String?,
+        outputFile: String = "/dev/null"
     ) throws(ContainerError) -> pid_t {
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
         defer { posix_spawn_file_actions_destroy(&actions) }
         if let errorFile {
-            posix_spawn_file_actions_addopen(&actions, 1, "/dev/null", O_WRONLY, 0)
+            posix_spawn_file_actions_addopen(&actions, 1, outputFile, O_WRONLY | O_CREAT, 0o600)
             posix_spawn_file_actions_addopen(
                 &actions, 2, errorFile, O_WRONLY | O_CREAT | O_TRUNC, 0o600)
         }
