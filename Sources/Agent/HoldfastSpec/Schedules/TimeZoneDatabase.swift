@@ -30,11 +30,17 @@ package struct TimeZoneDatabase: Sendable {
         if name == .utc { return .utc }
         let bytes: [UInt8]
         do throws(UnreadableFile) {
-            bytes = try BoundedFileReader.read("\(self.path)/\(name.text)")
+            bytes = try self.read(name)
         } catch {
             guard error.errorNumber == ENOENT || error.errorNumber == EISDIR else {
                 throw UnknownTimeZone(
                     reason: "cannot be read from \(self.path)/\(name.text): \(error.why)",
+                    suggestion: nil, isWellFormed: true)
+            }
+            guard !self.names().contains(name.text) else {
+                throw UnknownTimeZone(
+                    reason:
+                        "has no file in \(self.path); install tzdata-legacy, or reinstall tzdata",
                     suggestion: nil, isWellFormed: true)
             }
             let hasDatabase = access("\(self.path)/Europe/Berlin", R_OK) == 0
@@ -54,16 +60,33 @@ package struct TimeZoneDatabase: Sendable {
         }
     }
 
-    /// Returns the names of all time zones in the database, for spelling suggestions.
-    private func names() -> [String] {
-        guard let bytes = try? BoundedFileReader.read("\(self.path)/tzdata.zi") else { return [] }
-        var names: [String] = []
-        for line in String(decoding: bytes, as: UTF8.self).split(separator: "\n") {
-            let words = line.split(separator: " ", maxSplits: 3)
-            if line.hasPrefix("Z "), words.count > 1 { names.append(String(words[1])) }
-            if line.hasPrefix("L "), words.count > 2 { names.append(String(words[2])) }
+    /// Reads the file of a zone, or of the zone for which its name is an alias.
+    ///
+    /// Debian 13 and Ubuntu 24.04 have the files of aliases such as `US/Eastern` only in `tzdata-legacy`.
+    private func read(_ name: TimeZoneName) throws(UnreadableFile) -> [UInt8] {
+        do {
+            return try BoundedFileReader.read("\(self.path)/\(name.text)")
+        } catch {
+            guard error.errorNumber == ENOENT,
+                let link = self.index().first(where: { $0.name == name.text })?.target,
+                let target = try? TimeZoneName(link)
+            else { throw error }
+            return try BoundedFileReader.read("\(self.path)/\(target.text)")
         }
-        return names
+    }
+
+    /// Returns the names of all time zones in the database, for spelling suggestions.
+    private func names() -> [String] { self.index().map(\.name) }
+
+    /// Returns the zones and the aliases that `tzdata.zi` lists.
+    private func index() -> [(name: String, target: String?)] {
+        guard let bytes = try? BoundedFileReader.read("\(self.path)/tzdata.zi") else { return [] }
+        return bytes.split(separator: UInt8(ascii: "\n")).compactMap { line in
+            guard line.starts(with: "Z ".utf8) || line.starts(with: "L ".utf8) else { return nil }
+            let words = String(decoding: line, as: UTF8.self).split(separator: " ").map(String.init)
+            guard words.count > 2 else { return nil }
+            return words[0] == "Z" ? (words[1], nil) : (words[2], words[1])
+        }
     }
 }
 

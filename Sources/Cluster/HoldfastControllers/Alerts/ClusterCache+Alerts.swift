@@ -83,6 +83,12 @@ extension ClusterCache {
                 .overdue, token: 0, host: nil,
                 "not started for more than \(DurationFormat.format(duration))")
         }
+        if let zone = self.missingZone(of: record, candidates, at: now) {
+            return KeyAlert(
+                .waiting, token: record.token, host: nil,
+                "no tick runs, because no host that may run the job can load the time zone \(zone); "
+                    + "'holdfast status' on those hosts has the cause")
+        }
         let hasMissedTick = record.schedule?.outcomes.last?.kind == .missed(.dependency)
         if let dependency = self.unmetDependency(of: key, record, at: self.clusterTime(at: now)),
             // It is normal for a tick to wait for a long run of a scheduled dependency.
@@ -101,6 +107,21 @@ extension ClusterCache {
             text = self.noHostReason(job.spec.placement)
         }
         return KeyAlert(.waiting, token: record.token, host: nil, text)
+    }
+
+    /// Returns the time zone of an active schedule, if no host that may run it can compute its ticks.
+    private func missingZone(
+        of record: KeyRecord, _ candidates: [PlacementOrder.Candidate]?, at now: EventTime
+    ) -> String? {
+        guard let spec = record.job?.spec, let zone = spec.schedule?.zone,
+            let capable = self.health.unreadableZones[zone], let candidates,
+            self.health.status.quorum.isAvailable, self.health.knowsPeerLiveness,
+            record.schedule?.pause(at: self.clusterTime(at: now)) == nil
+        else { return nil }
+        let hasHost = candidates.contains {
+            capable.contains($0.host) && PlacementOrder.isEligible($0, spec.placement)
+        }
+        return hasHost ? nil : zone
     }
 
     /// Returns whether it is certain that no available host satisfies the job's placement.

@@ -191,12 +191,16 @@ struct TickCalendars: Sendable {
         }
     }
 
+    /// The time zones that this host has failed to load.
+    var unreadableZones: [String] {
+        self.zones.filter { $0.value.rules == nil && $0.value.failure != nil }.keys.sorted()
+    }
+
     /// Warnings for operators about the time zones that this host cannot load.
     var warnings: [String] {
         self.zones.sorted { $0.key < $1.key }.filter { $0.value.rules == nil }.map { name, zone in
             "this host cannot read the time zone \(name), so it does not run jobs "
                 + "scheduled in that zone: " + (zone.failure ?? "not loaded yet")
-                + ". Install tzdata"
         }
     }
 }
