@@ -214,15 +214,17 @@ extension DoctorMeasurements {
 
     private var hypervisorFinding: DoctorFinding? {
         guard self.isVirtual else { return nil }
-        return self.hasVMClock
-            ? DoctorFinding(
-                "hypervisor", .ok, "reports when this VM is paused or cloned")
-            : DoctorFinding(
-                "hypervisor", .warning,
-                "does not report VM pauses: after a pause longer than the lease, a job may "
-                    + "briefly keep running here although it has failed over",
-                next: "do not pause or live-migrate this VM for longer than the lease, or make "
-                    + "your storage reject stale fencing tokens (HOLDFAST_TOKEN)")
+        // No device reports a plain pause. /dev/vmclock0 changes when a saved state is loaded.
+        let detected =
+            self.hasVMGenerationCounter
+            ? " (it reports migrations and clones)"
+            : self.hasVMClock ? " (it reports migrations)" : ""
+        return DoctorFinding(
+            "hypervisor", .warning,
+            "does not report VM pauses\(detected): after a pause longer than the lease, a job may "
+                + "briefly keep running here although it has failed over",
+            next: "do not pause or live-migrate this VM for longer than the lease, or make "
+                + "your storage reject stale fencing tokens (HOLDFAST_TOKEN)")
     }
 
     private var watchdogFinding: DoctorFinding {

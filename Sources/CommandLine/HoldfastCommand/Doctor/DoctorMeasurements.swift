@@ -51,6 +51,8 @@ package struct DoctorMeasurements: Equatable, Sendable {
     package var isClockSynchronized: Bool?
     package var isVirtual = false
     package var hasVMClock = false
+    /// Whether the hypervisor is known to count clones, which only root and the agent can read.
+    package var hasVMGenerationCounter = false
     package var hasWatchdog = false
     package var hasJournal = false
     package var openFileLimit: UInt64 = 1_048_576
@@ -98,6 +100,7 @@ extension DoctorMeasurements {
         if syncStatus >= 0 { probe.isClockSynchronized = syncStatus == 1 }
         probe.isVirtual = access("/sys/hypervisor/type", F_OK) == 0 || Self.hasHypervisorFlag
         probe.hasVMClock = access("/dev/vmclock0", F_OK) == 0
+        probe.hasVMGenerationCounter = VMPauseAndCloneDetector()?.last.generation != nil
         probe.hasWatchdog = access("/dev/watchdog0", F_OK) == 0
         probe.hasJournal = access("/run/systemd/journal/socket", F_OK) == 0
         var limit = rlimit()

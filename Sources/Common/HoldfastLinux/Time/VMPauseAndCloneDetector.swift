@@ -1,7 +1,7 @@
 import CHoldfastLinux
 
-/// Detects pauses, migrations and clones of this virtual machine that its clocks do not show, using
-/// /dev/vmclock0 (S8, M4).
+/// Detects migrations, restored snapshots and clones of this virtual machine, whose pauses its clocks
+/// do not show, using /dev/vmclock0 (S8, M4).
 ///
 /// Only one thread at a time may use an instance. It may move between threads, because this process
 /// never writes to the mapped page and never unmaps it.

@@ -52,6 +52,7 @@ struct DoctorTests {
             ({ $0.clockSource = "hpet" }, "clock", .warning),
             ({ $0.isClockSynchronized = false }, "time", .warning),
             ({ $0.isVirtual = true }, "hypervisor", .warning),
+            ({ ($0.isVirtual, $0.hasVMClock) = (true, true) }, "hypervisor", .warning),
             ({ $0.hasWatchdog = false }, "watchdog", .warning),
             ({ $0.hasJournal = false }, "journal", .warning),
             ({ $0.openFileLimit = 1024 }, "open files", .warning),
