@@ -24,6 +24,8 @@ package final class StatusPage {
     let visibility: HostConfiguration.AccessControl.Visibility
     /// The host names that are accepted in the `Host` header, in lowercase.
     private let allowedHostNames: Set<String>
+    /// The machine's name with its domain, once it is known.
+    package var fullHostName: String?
     private let router: Router
 
     /// Creates the status page.
@@ -58,7 +60,9 @@ package final class StatusPage {
     /// - Throws: ``APIFailure`` with status 405 for an unsupported method, 421 for an unknown host
     ///   name, or 404 for an unknown path.
     func match(_ head: RequestHead) throws(APIFailure) -> RoutedRequest {
-        guard head.hosts.allSatisfy(self.isAllowedHost) else {
+        // The health checks show nothing that a page of another site could misuse.
+        let isHealthCheck = ["/healthz", "/readyz"].contains(head.target.prefix { $0 != "?" })
+        guard isHealthCheck || head.hosts.allSatisfy(self.isAllowedHost) else {
             throw .badRequest(
                 "cannot serve this request", why: "the Host header does not name this host",
                 next: "use an IP address, localhost, or the name of this host", status: 421)
@@ -73,7 +77,9 @@ package final class StatusPage {
         let host =
             header.hasPrefix("[")
             ? header.prefix { $0 != "]" }.dropFirst() : header.prefix { $0 != ":" }
-        return IPLiteral(String(host)) != nil || self.allowedHostNames.contains(host.lowercased())
+        let name = host.dropLast(host.hasSuffix(".") ? 1 : 0).lowercased()
+        return IPLiteral(String(host)) != nil || self.allowedHostNames.contains(name)
+            || name == self.fullHostName?.lowercased()
     }
 
 }

@@ -210,7 +210,8 @@ struct RequestFloodTests {
         "The status page accepts only its own host's names and addresses in the Host header",
         arguments: [
             ("127.0.0.1:7480", 200), ("[::1]:7480", 200), ("LocalHost", 200), ("h1:7480", 200),
-            ("box.example.com", 200), ("box", 200), ("evil", 421), ("evil:7480", 421),
+            ("box.example.com", 200), ("box", 200), ("box.example.com.", 200), ("evil", 421),
+            ("evil:7480", 421),
             ("evil.example.com", 421), ("box.evil.com", 421), ("[evil]", 421), ("10", 421),
             ("localhost\r\nhost: evil", 421),
         ])
