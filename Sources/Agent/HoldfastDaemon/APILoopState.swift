@@ -87,6 +87,7 @@ package final class APILoopState {
             let site = StatusPage(
                 names: names.compactMap { $0 }, router: dashboard,
                 visibility: configuration.access.http)
+            Self.trackFullHostName(for: site, node)
             return (address, site)
         }
         self.server = APIServer(
@@ -104,6 +105,18 @@ package final class APILoopState {
                     "incident": "\(report.fault)", "client": "\(report.client)",
                     "count": "\(report.count)",
                 ])
+        }
+    }
+
+    /// Tells the status page the machine's full name, now and every minute, because DNS may be down at first.
+    private static func trackFullHostName(for page: StatusPage, _ node: APILoopNodeClient) {
+        node.blocking.run(in: .hostName, timeout: nil) {
+            LocalAddresses.lookUpFullHostName()
+        } then: { [weak page, weak node] name in
+            if let name = name.flatMap(\.self) { page?.fullHostName = name }
+            node?.loop.assumeIsolated().scheduleTask(in: .minutes(1)) { [weak page, weak node] in
+                if let page, let node { Self.trackFullHostName(for: page, node) }
+            }
         }
     }
 

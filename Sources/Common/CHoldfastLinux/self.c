@@ -115,6 +115,10 @@ int holdfast_clock_is_synchronized(void) {
     return adjtimex(&clock) < 0 ? -errno : (clock.status & STA_UNSYNC) == 0;
 }
 
+int holdfast_forbid_new_privileges(void) {
+    return result_of(prctl(PR_SET_NO_NEW_PRIVS, 1L, 0L, 0L, 0L));
+}
+
 int holdfast_become_subreaper(void) {
     return result_of(prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0));
 }

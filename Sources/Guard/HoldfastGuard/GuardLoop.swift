@@ -80,6 +80,10 @@ final class GuardLoop {
     var verifiedProcesses = VerifiedProcesses()
     /// The names of the released lock cgroups that `removeReleasedCgroups` has not handled yet.
     var releasedCgroups: [String] = []
+    /// Whether a run with private temporary directories has ended since their last removal began.
+    var needsTemporaryFileRemoval = false
+    /// The PID of the latest helper that removes them.
+    var temporaryFileRemover: Int32?
     /// The PIDs of the helper processes that have not been reaped.
     var helpers: Set<Int32> = []
     /// When pending launches and helper processes are next checked for timeouts, or `nil` if there
@@ -191,6 +195,7 @@ final class GuardLoop {
             self.retrySentinel()
             self.closeRetiredDescriptors()
             self.removeReleasedCgroups()
+            self.removeTemporaryFilesIfDue()
             self.checkSurvivorsIfDue()
             self.reportUntaggedKill()
         }

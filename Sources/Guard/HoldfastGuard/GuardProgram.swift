@@ -97,6 +97,13 @@ package enum GuardProgram {
                     options: options, parentID: CurrentProcess.parentID, openFileLimits: openFiles,
                     latencies: latencies, program: Reexec.executablePath,
                     arguments: arguments))
+            if let previous = previousState.incarnation,
+                let helper = try? HelperProcess({ _ in
+                    PrivateTemporaryDirectory.removeEnded(of: previous) { _ in true }
+                })
+            {
+                loop.helpers.insert(helper.processID)
+            }
             Self.dropCapabilities()
             Self.logReady(options, strategy, latencies)
         } catch let failure as SystemCallFailure {

@@ -63,10 +63,6 @@ int holdfast_run_set_user(uid_t user, gid_t group) {
 
 int holdfast_run_forbid_tracing(void) { return result_of(prctl(PR_SET_DUMPABLE, 0L, 0L, 0L, 0L)); }
 
-int holdfast_run_forbid_new_privileges(void) {
-    return result_of(prctl(PR_SET_NO_NEW_PRIVS, 1L, 0L, 0L, 0L));
-}
-
 int holdfast_run_rename_new(int at, const char *name, const char *new_name) {
     if (renameat2(at, name, at, new_name, RENAME_NOREPLACE) == 0) return 0;
     /* NFS does not support the flag. */
@@ -88,7 +84,11 @@ int holdfast_run_mount_read_only(const char *path) {
         syscall(SYS_mount_setattr, AT_FDCWD, path, recursive, &attributes, sizeof attributes));
 }
 
-int holdfast_run_mount_tmpfs(const char *path, bool is_writable) {
-    unsigned long flags = MS_NOSUID | MS_NODEV | (is_writable ? 0 : MS_RDONLY | MS_NOEXEC);
-    return result_of(mount("tmpfs", path, "tmpfs", flags, is_writable ? "mode=1777" : "mode=0"));
+int holdfast_run_mount_hidden(const char *path) {
+    unsigned long flags = MS_NOSUID | MS_NODEV | MS_RDONLY | MS_NOEXEC;
+    return result_of(mount("tmpfs", path, "tmpfs", flags, "mode=0"));
+}
+
+int holdfast_run_mount_bind(const char *source, const char *path) {
+    return result_of(mount(source, path, NULL, MS_BIND, NULL));
 }

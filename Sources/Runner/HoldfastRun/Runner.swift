@@ -53,7 +53,8 @@ final class Runner {
     init(_ run: PreparedRun) throws(RunStepFailure) {
         self.run = run
         self.machine = RunStateMachine(
-            run.plan, stopSignal: run.spec.stopSignal, processID: getpid())
+            run.plan, stopSignal: run.spec.stopSignal, processID: getpid(),
+            waitsForOrphans: run.spec.waitsForOrphans)
         self.membership = RunOwnershipCheck(cgroup: run.cgroup)
         self.epoll = try System.check(holdfast_epoll_create(), "wait for events")
         self.childSignals = try System.check(holdfast_run_child_signalfd(), "wait for processes")
@@ -221,6 +222,13 @@ final class Runner {
         case .readPIDFile:
             let path = self.run.plan.job.pidFile ?? ""
             self.answers.append(.pidFileRead(PIDFile.read(path, self.membership)))
+        case .listLeftovers:
+            let children = RunOwnershipCheck.children(of: getpid())
+            var names: [Int32: String] = [:]
+            for child in children.prefix(OrphanProcessPolicy.namedProcessLimit) {
+                names[child] = ProcStat.name(child)
+            }
+            self.answers.append(.leftoversListed(names, count: children.count))
         case .log(let message): self.log.append(message: message)
         case .exit:
             self.isLingering = true

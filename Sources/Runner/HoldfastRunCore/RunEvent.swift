@@ -27,6 +27,8 @@ package enum RunEvent: Sendable {
     case notified(SdNotifyMessage)
     /// The client that owns an attached run has disconnected and has not come back.
     case clientLost
+    /// The names of some of the `count` processes that the command has left, by PID.
+    case leftoversListed([Int32: String], count: Int)
 }
 
 /// An output of `RunStateMachine`.
@@ -47,6 +49,8 @@ package enum RunEffect: Hashable, Sendable {
     /// Signals every process of the run. The runner then exits only after all of them.
     case signalAll(Int32)
     case readPIDFile
+    /// Finds the processes that the command has left, and answers with `RunEvent.leftoversListed`.
+    case listLeftovers
     /// Writes a line to the job's log.
     case log(String)
     /// Ends the runner, and leaves any remaining processes to the guard.

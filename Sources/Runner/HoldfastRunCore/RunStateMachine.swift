@@ -35,6 +35,8 @@ package struct RunStateMachine: Sendable {
     let plan: RunnerPlan
     private let stopSignal: Int32
     private let processID: Int32
+    /// Whether the runner outlasts the command's leftovers, because their output passes through it.
+    let followsLeftovers: Bool
 
     var phase = Phase.preparing
     var hasFailed = false
@@ -72,8 +74,12 @@ package struct RunStateMachine: Sendable {
     ///   - plan: The runner's instructions.
     ///   - stopSignal: The job's stop signal.
     ///   - processID: The runner's PID, which becomes the job's if the plan needs no keeper.
-    package init(_ plan: RunnerPlan, stopSignal: Int32, processID: Int32) {
+    ///   - waitsForOrphans: Whether the run lasts until all of its processes have exited.
+    package init(
+        _ plan: RunnerPlan, stopSignal: Int32, processID: Int32, waitsForOrphans: Bool = false
+    ) {
         self.plan = plan
+        self.followsLeftovers = waitsForOrphans && plan.job.attachSecret != nil && !plan.isService
         self.stopSignal = stopSignal
         self.processID = processID
         self.readiness = ReadinessState(deadline: plan.readyTimeout)
@@ -100,6 +106,7 @@ package struct RunStateMachine: Sendable {
         consider(self.status.flatMap(self.statusLimiter.dueTime))
         if self.isSupervised {
             consider(self.check?.deadline)
+            consider(self.processes.nextLeftoverListing)
             if self.delayedStep != nil { return self.clock + self.addressInterval }
             if let deadline = self.health.exitDeadline {
                 consider(deadline)
@@ -132,6 +139,9 @@ package struct RunStateMachine: Sendable {
             self.handleExit(of: processID, status, survivor: survivor)
         case .pidFileRead(let result): self.handlePIDFile(result)
         case .notified(let notification): self.handleNotification(notification)
+        case .leftoversListed(let names, let count):
+            self.statusText = RunDetails.truncated(
+                OrphanProcessPolicy.waitingText(names, count: count))
         case .clientLost: self.fail(.clientLost, RunStepFailure("the attached client disconnected"))
         }
         self.publishStatus()
@@ -174,6 +184,7 @@ package struct RunStateMachine: Sendable {
         self.superviseReload()
         self.pollHandover()
         guard self.isSupervised else { return }
+        self.listLeftoversIfDue()
         if let index = self.delayedStep.take() { return self.startHook(index) }
         if self.phase == .ready { self.superviseHealth() } else { self.superviseStart() }
     }

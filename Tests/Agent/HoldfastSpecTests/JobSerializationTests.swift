@@ -171,6 +171,7 @@ private struct RandomJobGenerator {
         job.logs.fileBytes = UInt64(4_096 + self.next(1_000_000))
         job.logs.fileCount = UInt32(self.next(100) + 1)
         if self.next(4) > 0 { self.addSupervision(to: &job) }
+        job.setOrphanPolicy(job.orphanPolicy)
         return job
     }
 

@@ -159,6 +159,36 @@ struct RunnerPreparationTests: GuardSuite {
         }
     }
 
+    @Test("The private temporary directories are on the host's disk, and end with the run")
+    func privateTemporaryFiles() throws {
+        try self.withRunner { bench in
+            let file = UUID().uuidString
+            func copies() throws -> Int {
+                try ["/tmp/", "/var/tmp/"].flatMap { parent in
+                    try FileManager.default.contentsOfDirectory(atPath: parent).map { parent + $0 }
+                }.count { FileManager.default.fileExists(atPath: "\($0)/tmp/\(file)") }
+            }
+            let script = """
+                mkdir -m 0 /tmp/\(file) /var/tmp/\(file) && echo made
+                while [ -e /tmp/\(file) ]; do sleep 0.05; done
+                """
+            let names = try ["a", "b"].map { key in
+                let name = try bench.launch(key, script) { plan, spec in
+                    (spec.userID, spec.directory, plan.job.protections) = (65534, "/", [.tmp])
+                }
+                #expect(try bench.agent.output(of: name, until: "made") == "made\n")
+                return name
+            }
+            #expect(try copies() == 4)
+            for (name, remaining) in zip(names, [2, 0]) {
+                try bench.agent.send(.stop(name, immediately: true))
+                _ = try bench.outcome(name)
+                for _ in 0..<500 where try copies() > remaining { usleep(20_000) }
+                #expect(try copies() == remaining)
+            }
+        }
+    }
+
     @Test("G17: The program rules apply to the command, hooks and probes")
     func programRules() throws {
         try self.withRunner { bench in

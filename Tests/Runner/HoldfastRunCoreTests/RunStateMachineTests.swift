@@ -11,10 +11,14 @@ struct RunStateMachineTests {
         var now = Duration.seconds(1000)
         var effects: [RunEffect] = []
 
-        init(executes: Bool = true, _ configure: (inout RunnerPlan) -> Void) {
+        init(
+            executes: Bool = true, waitsForOrphans: Bool = false,
+            _ configure: (inout RunnerPlan) -> Void
+        ) {
             var plan = RunnerPlan(RunPlan())
             configure(&plan)
-            self.machine = RunStateMachine(plan, stopSignal: 2, processID: 9)
+            self.machine = RunStateMachine(
+                plan, stopSignal: 2, processID: 9, waitsForOrphans: waitsForOrphans)
             self.send(.start)
             if executes { self.send(.executed(processID: 10)) }
         }
@@ -371,5 +375,20 @@ struct RunStateMachineTests {
         run.machine.hasAddresses = true
         run.wait(.seconds(300))
         #expect(run.failure?.cause == .unhealthy)
+    }
+
+    @Test(
+        "An attached run lasts until its leftovers have exited, and has its command's status",
+        arguments: [UInt8(0), 3])
+    func attachedLeftovers(code: UInt8) {
+        var run = Run(waitsForOrphans: true) { ($0.job.attachSecret, $0.isService) = (1, false) }
+        run.send(.processExited(10, .exited(code: code), survivor: 11))
+        run.wait(.seconds(2))
+        #expect(run.effects.contains(.listLeftovers) && !run.effects.contains(.exit))
+        run.send(.leftoversListed([11: "exim"], count: 1))
+        #expect(run.statuses.last?.text?.contains("exim (pid 11)") == true)
+        run.send(.processExited(11, .exited(code: 9), survivor: 12))
+        let effects = run.send(.processExited(12, .signaled(9, dumpedCore: false), survivor: nil))
+        #expect(effects == [.report(.exited(.exited(code: code))), .exit] && run.failure == nil)
     }
 }

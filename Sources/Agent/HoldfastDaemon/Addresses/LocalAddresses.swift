@@ -14,6 +14,20 @@ enum LocalAddresses {
         return text.isEmpty ? nil : text
     }
 
+    /// Returns the name that `hostname -f` prints, or `nil` if the lookup fails.
+    ///
+    /// It may block.
+    static func lookUpFullHostName() -> String? {
+        var hints = addrinfo()
+        hints.ai_flags = AI_CANONNAME
+        var list: UnsafeMutablePointer<addrinfo>?
+        guard let name = Self.hostName, getaddrinfo(name, nil, &hints, &list) == 0 else {
+            return nil
+        }
+        defer { freeaddrinfo(list) }
+        return list?.pointee.ai_canonname.map { String(cString: $0) }
+    }
+
     /// Guesses the IP address at which other hosts reach this machine.
     ///
     /// The guess is the source address of the default route, or else the first address of an

@@ -15,7 +15,7 @@ extension DeploymentService {
             request.decode(inBackground: true) { body in
                 try Self.request(body, as: role, rights, isFree)
             } then: {
-                self.admit($0, for: request, admission)
+                self.admit(self.keepingStoredDefaults($0), for: request, admission)
             }
         }
         router.handle(.undoJobs) { request in
@@ -78,6 +78,19 @@ extension DeploymentService {
             request.cancelOnDisconnect(
                 self.deploy(deployment, auditor: request.auditor, request.reply))
         }
+    }
+
+    /// Leaves a job unchanged whose definition differs from the stored one only in a new default.
+    private func keepingStoredDefaults(_ request: DeploymentRequest) -> DeploymentRequest {
+        var request = request
+        for (index, job) in request.jobs.enumerated() {
+            guard let stored = self.node.cache.keys[job.key]?.record.job?.spec,
+                stored.hasEarlierDefaults, var spec = job.target.spec
+            else { continue }
+            spec.keepDefaults(of: stored)
+            request.jobs[index].target = DeploymentTarget(spec, set: job.target.set)
+        }
+        return request
     }
 
     private static func request(_ options: Deployment.Options, _ jobs: [DeploymentRequest.Job])

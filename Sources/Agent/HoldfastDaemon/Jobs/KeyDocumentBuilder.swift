@@ -265,7 +265,10 @@ struct KeyDocumentBuilder {
             document.deployment?.definition = JobsFile.serializeFields(of: spec.hidingEnvironment())
         }
         if document.token == record.token, redaction.mayReadLog(of: record.token, record.job) {
-            document.statusText = record.holder?.statusText.map(TerminalSanitizer.sanitize)
+            document.statusText = record.statusText.map(TerminalSanitizer.sanitize)
+        }
+        if document.job != nil, record.job?.spec.hasEarlierDefaults == true {
+            document.hasEarlierDefaults = true
         }
         if let last = record.lastOutcome, last.token == document.last?.token,
             redaction.mayReadLog(of: last.token, record.job)
@@ -551,5 +554,21 @@ extension RedactionPolicy {
     /// Returns whether the client may read the output of one run of a job.
     func mayReadLog(of token: Token, _ job: JobDefinition?) -> Bool {
         self.seesSecrets || self.owns(jobOf: job?.spec.user) && token > job?.visibleRunFloor ?? .max
+    }
+}
+
+extension KeyRecord {
+    /// The status of the current run, in which the advice about leftovers fits the kind of job.
+    fileprivate var statusText: String? {
+        let advice = OrphanProcessPolicy.waitingAdvice
+        guard let text = self.holder?.statusText, text.hasSuffix(advice), let job = self.job else {
+            return self.holder?.statusText
+        }
+        if AlertJobRules.matches(job.spec) {
+            return text.dropLast(advice.count)
+                + "they are stopped after \(DurationFormat.format(AlertJobRules.timeout))"
+        }
+        if job.spec.task != nil { return text + ", in the queue's definition" }
+        return job.isTransient ? text + ", or pass '--leftovers stop'" : text
     }
 }

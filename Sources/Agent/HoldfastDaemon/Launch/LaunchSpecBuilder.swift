@@ -175,7 +175,7 @@ package final class LaunchSpecBuilder {
                 groupID: account.groupID, supplementaryGroups: account.groups,
                 stopSignal: spec.stop.signal, stopGrace: spec.stop.grace,
                 onDeadline: Self.action(spec.onQuorumLoss), freezeLimit: spec.freezeLimit,
-                waitsForOrphans: (spec.orphanPolicy ?? spec.defaultOrphanPolicy) == .wait)
+                waitsForOrphans: spec.effectiveOrphanPolicy == .wait)
             for (attribute, value) in spec.attributes {
                 order.attributes[attribute.number] = value
             }
@@ -186,9 +186,7 @@ package final class LaunchSpecBuilder {
                 throw LaunchPreparationError(
                     reason: "'allow.addresses' does not include \(address.host)")
             }
-            order.mustStayInForeground =
-                spec.schedule == nil && spec.task == nil && spec.plan.pidFile == nil
-                && !order.waitsForOrphans
+            order.mustStayInForeground = spec.mustStayInForeground
             if spec.needsRunner {
                 order.allowsRoot = spec.role == .administrator && policy.allowsRoot
                 if !order.allowsRoot { try Self.checkNeedsNoRoot(spec.plan) }

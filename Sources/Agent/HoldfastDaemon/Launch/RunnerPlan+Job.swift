@@ -40,7 +40,7 @@ extension RunnerPlan {
         }
         self.proxyUserID = geteuid()
         self.hasProxyHeader = spec.port?.hasProxyHeader == true
-        self.isService = spec.schedule == nil && spec.task == nil
+        self.isService = !spec.runsToEnd || spec.mustStayInForeground
         self.mayFinish = spec.restart.condition != .always
         self.isDaemon = spec.isDaemon
         if case .command = spec.reload { self.hasReloadCommand = true }

@@ -270,6 +270,7 @@ final class QueueService {
         guard let role else { return onFailure(self.unknownQueue(queue, isAdding: true)) }
         var spec = JobSpec(command: QueuePolicy.placeholderCommand)
         (spec.queue, spec.role) = (QueuePolicy(), role)
+        spec.setOrphanPolicy(nil)
         if let failure = self.context.validationFailure(for: [(queue, spec)]) {
             return onFailure(failure)
         }

@@ -20,6 +20,7 @@ final class BlockingWorkPool {
         case commands(user: UInt32)
         case boundProcesses
         case timeZones
+        case hostName
         /// The lane for measuring the processor and memory use of runs.
         case usage
         /// The lane for checking the users and paths that jobs need on this host.
@@ -33,7 +34,9 @@ final class BlockingWorkPool {
         fileprivate var isUnprivileged: Bool {
             switch self {
             case .requests(let user), .commands(let user): user != 0 && user != getuid()
-            case .boundProcesses, .timeZones, .usage, .prerequisites, .prerequisiteSurveys: false
+            case .boundProcesses, .timeZones, .hostName, .usage, .prerequisites,
+                .prerequisiteSurveys:
+                false
             }
         }
 

@@ -81,8 +81,7 @@ extension JobFieldCodec {
 
     /// The codec for `leftovers`.
     ///
-    /// The default depends on whether the job has a schedule, so `JobParser` compares the value
-    /// with the default after it has parsed all fields.
+    /// The default depends on the kind of job, so `JobParser` applies it after all other fields.
     static var leftovers: Self {
         Self(
             read: { node, job, diagnostics in
@@ -91,8 +90,9 @@ extension JobFieldCodec {
                     among: OrphanProcessPolicy.allCases.map { ($0.keyword, $0) })
             },
             write: { spec, includeDefaults in
-                guard includeDefaults || spec.orphanPolicy != nil else { return nil }
-                return .plain((spec.orphanPolicy ?? spec.defaultOrphanPolicy).keyword)
+                let policy = spec.effectiveOrphanPolicy
+                guard includeDefaults || policy != spec.defaultOrphanPolicy else { return nil }
+                return .plain(policy.keyword)
             })
     }
 

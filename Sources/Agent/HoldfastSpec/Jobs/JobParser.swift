@@ -160,8 +160,7 @@ struct JobParser {
             spec.restart = RestartPolicy()
             spec.restart.moveAfter = self.spec.restart.moveAfter
         }
-        // Normalize the value, so that an explicit default and an omitted field give equal specs.
-        if spec.orphanPolicy == spec.defaultOrphanPolicy { spec.orphanPolicy = nil }
+        spec.setOrphanPolicy(self.spec.orphanPolicy)
         // A proposer applies the same check (P1). It also covers fields that have no individual
         // limit.
         guard spec.isStorable else {

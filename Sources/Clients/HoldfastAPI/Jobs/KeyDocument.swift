@@ -276,6 +276,10 @@ public struct KeyDocument: Codable, Sendable {
     ///
     /// It is present only if the client may read the job's logs.
     public var statusText: String?
+    /// Set if the job has a default that new jobs no longer get.
+    ///
+    /// It keeps that value until its definition changes.
+    public var hasEarlierDefaults: Bool?
     /// The jobs in `depends_on` that keep this job from starting.
     public var waitingFor: [String]?
     /// The jobs in `depends_on` that would keep this running job from starting again.
@@ -376,6 +380,7 @@ public struct KeyDocument: Codable, Sendable {
         case extraPorts = "extra_ports"
         case readyTimeoutSeconds = "ready_timeout_seconds"
         case statusText = "status_text"
+        case hasEarlierDefaults = "has_earlier_defaults"
         case waitingFor = "waiting_for"
         case blockedBy = "blocked_by"
         case inProgress = "in_progress"

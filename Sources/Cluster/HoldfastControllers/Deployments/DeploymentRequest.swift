@@ -6,7 +6,7 @@ package import HoldfastRecords
 package struct DeploymentRequest: Sendable {
     package struct Job: Sendable {
         package let key: Key
-        package let target: DeploymentTarget
+        package var target: DeploymentTarget
         /// The revision that the job must have (C25).
         package var expectedRevision: UInt64?
         /// The `KeyRecord.fence` on which the target is based.
@@ -58,7 +58,7 @@ package struct DeploymentRequest: Sendable {
     }
 
     package let options: Deployment.Options
-    package let jobs: [Job]
+    package var jobs: [Job]
     /// A random ID, by which the agent recognizes its own writes.
     package let nonce: UInt64
     /// The deployment that an earlier batch has opened.

@@ -112,6 +112,13 @@ extension Node {
     }
 
     private mutating func runDidEnd(_ name: RunID, _ runExit: KeyRecordChange.ExitReport) {
+        var runExit = runExit
+        // An alert command that has exited by itself is not repeated because its leftovers timed out.
+        if runExit.cause == .stopped, runExit.details.orphanCount > 0, let key = try? Key(name.key),
+            self.learner.keys[key]?.record.job.map({ AlertJobRules.matches($0.spec) }) == true
+        {
+            runExit.cause = .spontaneous
+        }
         let outputs = self.runs.didEnd(name, runExit, &self.outbox)
         self.route(outputs)
     }

@@ -26,8 +26,12 @@ package struct JobSpec: Hashable, Sendable {
     /// If `nil`, it stays frozen until its host's session is closed.
     package var freezeLimit: Duration?
     package var logs: LogPolicy
-    /// The policy for processes that outlive the main process, or `nil` for `defaultOrphanPolicy`.
+    /// The policy for processes that outlive the main process, as it is stored.
+    ///
+    /// See `setOrphanPolicy` and `effectiveOrphanPolicy`.
     package var orphanPolicy: OrphanProcessPolicy?
+    /// Whether the submitted definition names that policy, which is not stored.
+    @Incidental package var namesOrphanPolicy = false
     /// The job's schedule, or `nil` if the job runs continuously.
     @Indirect package var schedule: JobSchedule?
     /// The process attributes that the job sets.
@@ -77,11 +81,6 @@ package struct JobSpec: Hashable, Sendable {
             || !self.placement.addresses.isEmpty
     }
 
-    /// Whether the job is a service whose command may exit and leave a daemon running.
-    package var isDaemon: Bool {
-        self.orphanPolicy == .wait && self.schedule == nil && self.task == nil
-    }
-
     /// Whether this specification is the `cluster_alerts` section.
     package var isClusterAlerts: Bool { self.alertHooks.clusterDelay != nil }
 
@@ -118,12 +117,6 @@ package struct JobSpec: Hashable, Sendable {
         self.schedule = schedule
         self.number = number
     }
-
-    /// The orphan policy of a job that specifies none.
-    ///
-    /// A scheduled job may leave processes behind to finish its work, as it can under cron. A
-    /// service that daemonizes must not appear to be running.
-    package var defaultOrphanPolicy: OrphanProcessPolicy { self.schedule == nil ? .stop : .wait }
 }
 
 package struct EnvironmentVariable: Hashable, Sendable {

@@ -1,4 +1,5 @@
 internal import ArgumentParser
+internal import Glibc
 internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
@@ -141,9 +142,7 @@ struct AlertTestCommand: ParsableCommand {
         let client = try self.connection.client()
         let field = self.recovery ? "on_recovery" : "on_failure"
         let document = try TerminalWaitNotice.during("'\(field)' to finish") {
-            try client.send(
-                EndpointRequest(.testAlert, self.key.text).with(.testsRecovery, self.recovery)
-                    .with(.wait, CommandDeadline.remaining ?? .seconds(60)))
+            try self.test(field, client)
         }
         if document.host != nil || document.last.map({ $0.exitReason != .failedToStart }) == true {
             try Self.printOutput(of: document, client)
@@ -166,6 +165,21 @@ struct AlertTestCommand: ParsableCommand {
                 exitStatus: .negative)
         }
         Output.line("'\(field)' of '\(self.key)' succeeded on \(last.host)")
+    }
+
+    /// Starts the test, and returns its job when it has finished or the time is up.
+    private func test(_ field: String, _ client: HoldfastClient) throws -> KeyDocument {
+        let deadline = ContinuousClock.now + (CommandDeadline.remaining ?? .seconds(60))
+        var document = try client.send(
+            EndpointRequest(.testAlert, self.key.text).with(.testsRecovery, self.recovery)
+                .with(.wait, min(.seconds(1), CommandDeadline.remaining ?? .seconds(1))))
+        var leftovers = LeftoverNotice()
+        while ![.finished, .failed, .stopped].contains(document.phase), .now < deadline {
+            leftovers.report(document, as: "'\(field)'")
+            usleep(100_000)
+            document = try client.wait { [key = document.key] in try await $0.describe(key) }
+        }
+        return document
     }
 
     private static func printOutput(of document: KeyDocument, _ client: HoldfastClient) throws {

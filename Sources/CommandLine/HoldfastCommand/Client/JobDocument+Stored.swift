@@ -21,3 +21,12 @@ extension JobDocument {
         }
     }
 }
+
+extension KeyDocument {
+    /// Returns the job of this key as the cluster has stored it, for a comparison with a file.
+    func storedSpec(of key: HoldfastCore.Key) throws(CommandFailure) -> JobSpec? {
+        var spec = try self.job?.storedSpec(of: key)
+        if self.hasEarlierDefaults == true { spec?.orphanPolicy = nil }
+        return spec
+    }
+}

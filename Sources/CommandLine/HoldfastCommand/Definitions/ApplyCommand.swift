@@ -105,7 +105,10 @@ struct ApplyCommand: ParsableCommand {
         }
         let definitions = jobs.jobsInDependencyOrder.map {
             ApplyRequest.Job(
-                key: $0.key.text, job: JobDocument($0.spec, includesDefaults: false),
+                key: $0.key.text,
+                // An explicit default can replace the earlier one of a stored job.
+                job: JobDocument($0.spec, includesDefaults: $0.spec.namesOrphanPolicy),
+
                 set: inputs.sets[$0.file])
         }
         let deletions = pruned.map { ApplyRequest.Deletion(key: $0.key, ifRevision: $0.revision) }

@@ -53,6 +53,7 @@ struct DeploymentWatcher {
         InterruptNotice.set(notice + (remedy.map { ", or \($0)" } ?? ""))
         defer { InterruptNotice.set(nil) }
         var seen: DeploymentDocument?
+        var leftovers = LeftoverNotice()
         var (changedAt, shown) = (ContinuousClock.now, DeploymentDocument?.none)
         while true {
             let now = self.deployment
@@ -70,6 +71,7 @@ struct DeploymentWatcher {
                 try report(self.takeFinishedRows(isLast: isLast), now)
             }
             guard !isLast else { break }
+            leftovers.check(self.client) { self.rows.filter { $0.runs == nil }.map(\.key) }
             // A log shows only the long waits.
             let delay: Duration = Output.errorIsTerminal ? .milliseconds(700) : .seconds(10)
             if changedAt.duration(to: .now) >= delay, now != shown,

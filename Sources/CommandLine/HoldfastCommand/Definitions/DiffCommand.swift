@@ -63,8 +63,9 @@ struct DiffCommand: ParsableCommand {
         for var job in file.jobs {
             let document = current[ByteEqualString(job.key.text)]
             if let document { try JobRedactionNotice.requireUnredacted(document) }
-            let old = try document?.job?.storedSpec(of: job.key)
+            let old = try document?.storedSpec(of: job.key)
             job.spec.settleSequenceKind(like: old)
+            job.spec.keepDefaults(of: old)
             let difference = JobDifference(
                 from: old, to: job.spec, hidesEnvironment: !self.environment.showEnv)
             if let from = document?.set, let to = inputs.sets[job.file], from != to {

@@ -27,13 +27,14 @@ struct JobsFileComparison {
     init(_ inputs: JobsFileInputs, _ file: JobsFile, among keys: [KeyDocument]) {
         var current: [Key: (document: KeyDocument, spec: JobSpec?)] = [:]
         for document in keys {
-            guard let key = try? Key(document.key), let job = document.job else { continue }
-            current[key] = (document, try? job.storedSpec(of: key))
+            guard let key = try? Key(document.key), document.job != nil else { continue }
+            current[key] = (document, try? document.storedSpec(of: key))
         }
         // The sets that are these files, as another host or directory has named them.
         var aliases: Set<String> = []
         for var job in file.jobs {
             job.spec.settleSequenceKind(like: current[job.key]?.spec)
+            job.spec.keepDefaults(of: current[job.key]?.spec)
             guard let (document, spec) = current[job.key], let old = document.set,
                 let new = inputs.sets[job.file]
             else { continue }
@@ -64,6 +65,7 @@ struct JobsFileComparison {
         ) { $0.value.spec?.commandInContext }
         for var job in file.jobs {
             job.spec.settleSequenceKind(like: current[job.key]?.spec)
+            job.spec.keepDefaults(of: current[job.key]?.spec)
             // The instances of one template share a command.
             func isTwin(_ key: Key) -> Bool {
                 job.spec.hasOwnProcess

@@ -60,6 +60,7 @@ extension HoldfastClient {
         since start: ContinuousClock.Instant
     ) throws(APIFailure) -> KeyDocument {
         var timeout = timeout
+        var leftovers = LeftoverNotice()
         while true {
             let result = Result { () throws(APIFailure) in
                 try self.wait { try await $0.describe(key.text, wait: .milliseconds(500)) }
@@ -76,6 +77,7 @@ extension HoldfastClient {
             if isOver || timeout.hasExpired(document, at: start.duration(to: .now)) {
                 return try result.get()
             }
+            leftovers.check(self) { document?.waitingFor ?? [] }
             usleep(20_000)
         }
     }

@@ -57,6 +57,12 @@ struct JobOptions: ParsableArguments {
     @Option(help: .init("The CPU limit in cores, such as 0.5.", valueName: "number"))
     var cpus: String?
 
+    @Option(
+        help: .init(
+            "Whether to wait for processes that outlive the command, or to stop them. "
+                + "(default: wait if the command is never restarted)", valueName: "wait|stop"))
+    var leftovers: String?
+
     /// Builds a job definition from the options, and validates it by the same rules as a jobs file.
     ///
     /// Without `restart`, the agent chooses the policy.
@@ -86,9 +92,11 @@ struct JobOptions: ParsableArguments {
         let limits = JSON.object(omittingNil: [
             "memory": self.memory.map { .string($0) }, "cpus": self.cpus.map { .string($0) },
         ])
-        guard case .object(let fields) = JobDocument(spec).fields else {
+        spec.setOrphanPolicy(nil)
+        guard case .object(var fields) = JobDocument(spec, includesDefaults: false).fields else {
             preconditionFailure("a job definition is an object")
         }
+        if let leftovers { fields.append(.init("leftovers", .string(leftovers))) }
         // Only a document with the defaults names the policy `always`.
         return JobDocument(
             try JobDocument(fields: .object(fields + [.init("limits", limits)])).spec(),

@@ -183,6 +183,7 @@ struct RunCommand: ParsableCommand {
         guard let job = document.job else { return }
         var wanted = try requested.spec()
         if self.restart == nil { wanted.restart = try job.spec().restart }
+        if self.options.leftovers == nil { wanted.orphanPolicy = try job.spec().orphanPolicy }
         guard try job.spec() != wanted else { return }
         let key = TerminalSanitizer.shellQuote(self.key.text)
         let difference =

@@ -107,6 +107,7 @@ struct RunNowCommand: ParsableCommand {
         -> ScheduleTickDocument
     {
         var (answeredAt, state) = (ContinuousClock.now, "")
+        var leftovers = LeftoverNotice()
         while true {
             do {
                 let tick = try client.send(
@@ -116,6 +117,7 @@ struct RunNowCommand: ParsableCommand {
                     break
                 }
                 guard [.pending, .running].contains(tick.outcome) else { return tick }
+                leftovers.check(client) { [key.text] }
                 (answeredAt, state) = (
                     .now,
                     "it is "

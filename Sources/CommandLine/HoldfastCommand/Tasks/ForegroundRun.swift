@@ -75,7 +75,9 @@ final class ForegroundRun: Sendable {
         isStartedHere = isStartedHere || !isAlreadyRunning
         let start = ContinuousClock.now
         var observedToken: Token?
+        var leftovers = LeftoverNotice()
         while true {
+            leftovers.report(document)
             // The command's deadline limits the wait for the start, not the run.
             if document.pid != nil, document.token ?? 0 > baselineToken { CommandDeadline.set(nil) }
             if let last = document.last, last.token > baselineToken,

@@ -32,8 +32,8 @@ struct QueueWaitCommand: ParsableCommand {
               holdfast queue wait media --timeout 10m
             """)
 
-    /// The longest wait of one request, after which the state is read from a quorum again.
-    private static let requestWait = Duration.seconds(10)
+    /// The longest wait of one request, after which the command looks for leftovers.
+    private static let requestWait = Duration.seconds(3)
 
     @Argument(help: "The name of the queue.", completion: .keys, transform: Key.argument)
     var queue: Key
@@ -87,7 +87,9 @@ struct QueueWaitCommand: ParsableCommand {
                 "holdfast: queue '\(self.queue)' starts no tasks: "
                     + Formatting.localizingTimes(note))
         }
+        var leftovers = LeftoverNotice()
         while !isOver(document), CommandDeadline.remaining != .zero {
+            leftovers.check(client) { self.runningSlots(client) }
             do throws(APIFailure) {
                 let wait = min(CommandDeadline.remaining ?? Self.requestWait, Self.requestWait)
                 let request = request.with(.wait, max(wait, .milliseconds(1)))
@@ -105,6 +107,19 @@ struct QueueWaitCommand: ParsableCommand {
             }
         }
         return document
+    }
+
+    /// Returns the keys under which the awaited tasks run.
+    private func runningSlots(_ client: HoldfastClient) -> [String] {
+        let tasks =
+            if let id = self.task {
+                try? [client.send(EndpointRequest(.getTask, self.queue.text, id))]
+            } else {
+                try? client.send(
+                    EndpointRequest(.listTasks, self.queue.text).with(.taskStates, [.running])
+                ).tasks
+            }
+        return tasks?.compactMap(\.slot) ?? []
     }
 
     private func finish(

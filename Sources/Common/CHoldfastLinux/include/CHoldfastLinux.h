@@ -402,6 +402,9 @@ int holdfast_disable_realtime(void);
 int holdfast_set_oom_score(int score);
 /* Raises the soft limit on open files to the hard limit, and stores the previous limits. */
 int holdfast_raise_open_files(uint64_t *soft, uint64_t *hard);
+/* Sets PR_SET_NO_NEW_PRIVS. */
+int holdfast_forbid_new_privileges(void);
+
 /* Makes this process adopt its orphaned descendants. */
 int holdfast_become_subreaper(void);
 

@@ -1,4 +1,5 @@
 import CCap
+import CHoldfastLinux
 import Glibc
 
 /// The effective capability set of a process (capabilities(7)).
@@ -41,14 +42,12 @@ package struct Capabilities: Equatable, Sendable {
     ///
     /// - Throws: `SystemCallFailure` if capget(2), capset(2) or prctl(2) fails.
     package static func dropPermanently(keeping kept: [Int32]) throws(SystemCallFailure) {
-        // Without CAP_SETPCAP the bounding set stays, and PR_SET_NO_NEW_PRIVS (38) alone prevents a gain.
+        // Without CAP_SETPCAP the bounding set stays, and PR_SET_NO_NEW_PRIVS alone prevents a gain.
         try Self.setEffective(only: [CAP_SETPCAP])
         for capability in 0..<Int32(cap_max_bits()) where !kept.contains(capability) {
             cap_drop_bound(capability)
         }
-        guard cap_prctlw(38, 1, 0, 0, 0, 0) == 0 else {
-            throw SystemCallFailure(call: "prctl", errorNumber: errno)
-        }
+        try SystemCallFailure.check("prctl", holdfast_forbid_new_privileges())
         try Self.restrict([CAP_EFFECTIVE, CAP_PERMITTED], to: kept)
     }
 

@@ -277,6 +277,8 @@ extension GuardLoop {
         }
         for processID in self.verifiedProcesses.entries.keys { self.forgetVerified(processID) }
         self.removeReleasedCgroups()
+        self.temporaryFileRemover = nil
+        self.removeTemporaryFilesIfDue()
         let limit = Clocks.read().advanced(by: .seconds(1))
         while !self.helpers.isEmpty, !Clocks.read().hasReached(limit) {
             CurrentProcess.sleep(milliseconds: 1)

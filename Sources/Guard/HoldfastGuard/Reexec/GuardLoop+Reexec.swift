@@ -163,6 +163,7 @@ extension GuardLoop {
         self.perform(damagedSlots.map { .kill(slot: $0) })
         self.reapOrphans()
         if self.strategy.containment == .cgroup { self.releaseUnusedLockCgroups() }
+        self.needsTemporaryFileRemoval = true
         self.refreshTreeStates()
     }
 }
@@ -221,6 +222,7 @@ extension SupervisedProcessTree {
             isFreezePending: saved.isFreezePending,
             isFreezeRequested: saved.isFreezeRequested)
         self.wasSignaled = saved.wasSignaled
+        self.mayHaveTemporaryFiles = true
         (self.cpuMicroseconds, self.peakMemoryBytes) = (
             saved.cpuMicroseconds, saved.peakMemoryBytes
         )

@@ -168,6 +168,7 @@ extension GuardLoop {
             stopSignal: spec.stopSignal, killSwitch: killSwitch)
         child.launch = SupervisedProcessTree.PendingExec(
             reportSocket: launched.reportSocket, deadline: deadline)
+        child.mayHaveTemporaryFiles = spec.hasTemporaryFiles
         do {
             try killSwitch.arm(group: child.processID)
             try self.watch(child, in: slot)
@@ -309,6 +310,7 @@ extension GuardLoop {
             return self.releaseLockCgroup(child.cgroup)
         }
         self.strategy.release(child.cgroup, processID: child.processID)
+        if child.mayHaveTemporaryFiles { self.needsTemporaryFileRemoval = true }
     }
 
     func reap(_ slot: Int, _ generation: UInt32) {

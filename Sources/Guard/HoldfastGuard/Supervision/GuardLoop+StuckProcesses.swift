@@ -30,7 +30,9 @@ extension GuardLoop {
         guard let child = self.children[slot] else { return }
         let processes = Set(self.strategy.processes(child)).filter { $0 > 0 }.sorted()
         var names: [Int32: String] = [:]
-        for process in processes.prefix(3) { names[process] = ProcStat.name(process) }
+        for process in processes.prefix(OrphanProcessPolicy.namedProcessLimit) {
+            names[process] = ProcStat.name(process)
+        }
         self.perform(
             self.machine.receive(
                 .leftovers(slot: slot, names, count: processes.count), at: Clocks.read()))

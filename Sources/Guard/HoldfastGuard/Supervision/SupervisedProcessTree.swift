@@ -33,6 +33,8 @@ struct SupervisedProcessTree {
     ///
     /// For a run, it has also been reaped.
     var hasExited = false
+    /// Whether the run may have private temporary directories.
+    var mayHaveTemporaryFiles = false
     /// Whether the guard has sent the stop signal to the child.
     var wasSignaled = false
     /// Whether the guard has killed the child's process tree.

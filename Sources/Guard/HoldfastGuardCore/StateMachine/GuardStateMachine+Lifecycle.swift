@@ -75,12 +75,7 @@ extension GuardStateMachine {
         -> [GuardEffect]
     {
         guard self.waitsForLeftovers(slot), let first = names.keys.min() else { return [] }
-        let list =
-            names.sorted { $0.key < $1.key }.map { "\($1) (pid \($0))" }.joined(separator: ", ")
-            + (count > names.count ? " and \(count - names.count) more" : "")
-        let text =
-            "the command has exited, and the run waits for what it left behind: \(list); "
-            + "set 'leftovers: stop' to end such processes"
+        let text = OrphanProcessPolicy.waitingText(names, count: count)
         return self.setStatus(text, in: slot, processID: first)
     }
 

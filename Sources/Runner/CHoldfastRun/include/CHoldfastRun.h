@@ -28,8 +28,6 @@ int holdfast_run_child_signalfd(void);
 int holdfast_run_set_user(uid_t user, gid_t group);
 /* Forbids tracing, core dumps and access to /proc/PID/fd until the next exec. */
 int holdfast_run_forbid_tracing(void);
-/* Sets PR_SET_NO_NEW_PRIVS. */
-int holdfast_run_forbid_new_privileges(void);
 
 /* Renames an entry of a directory. Fails with -EEXIST instead of replacing another. */
 int holdfast_run_rename_new(int at, const char *name, const char *new_name);
@@ -38,8 +36,10 @@ int holdfast_run_rename_new(int at, const char *name, const char *new_name);
 int holdfast_run_unshare_mounts(void);
 /* Makes a directory and all mounts below it read-only. See mount_setattr(2). */
 int holdfast_run_mount_read_only(const char *path);
-/* Mounts an empty tmpfs, which is either like /tmp or inaccessible. */
-int holdfast_run_mount_tmpfs(const char *path, bool is_writable);
+/* Covers a directory with an empty, inaccessible one. */
+int holdfast_run_mount_hidden(const char *path);
+/* Covers a directory with the directory at `source`. */
+int holdfast_run_mount_bind(const char *source, const char *path);
 
 /* ---- sockets: sockets.c ------------------------------------------------------------------ */
 

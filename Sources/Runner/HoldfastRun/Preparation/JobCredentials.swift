@@ -91,7 +91,7 @@ struct JobCredentials {
             holdfast_run_set_user(self.userID, self.groupID), "switch to user \(self.userName)")
         if self.userID != 0 || self.capabilities != nil { try self.limitCapabilities() }
         if self.forbidsNewPrivileges {
-            try System.check(holdfast_run_forbid_new_privileges(), "forbid new privileges")
+            try System.check(holdfast_forbid_new_privileges(), "forbid new privileges")
         }
         try System.check(holdfast_run_forbid_tracing(), "protect holdfast-run from the job")
         Self.tie(to: parent)

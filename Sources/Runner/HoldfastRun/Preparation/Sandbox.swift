@@ -1,6 +1,7 @@
 import CHoldfastRun
 import Glibc
 import HoldfastCore
+import HoldfastLinux
 import HoldfastRunCore
 
 /// The mounts of `protect`, which the job shares with its hooks and probes.
@@ -20,12 +21,21 @@ enum Sandbox {
                         "the job's socket cannot be in \(path) with 'protect: \(name)'; put it "
                             + "into a 'runtime_directory'")
                 }
-                let result =
-                    protection == .system
-                    ? holdfast_run_mount_read_only(path)
-                    : holdfast_run_mount_tmpfs(path, protection == .tmp)
-                try System.check(result, "apply 'protect: \(name)' to \(path)")
+                try System.check(
+                    Self.apply(protection, to: path), "apply 'protect: \(name)' to \(path)")
             }
+        }
+    }
+
+    /// Makes one mount, and returns 0 or -errno.
+    private static func apply(_ protection: RunPlan.Protection, to path: String) -> Int32 {
+        if protection == .system { return holdfast_run_mount_read_only(path) }
+        guard protection == .tmp else { return holdfast_run_mount_hidden(path) }
+        // A tmpfs would keep the job's files in memory, where they count toward its limit.
+        do {
+            return holdfast_run_mount_bind(try PrivateTemporaryDirectory.create(in: path), path)
+        } catch {
+            return -error.errorNumber
         }
     }
 
@@ -33,7 +43,7 @@ enum Sandbox {
         name: String, paths: [String]
     ) {
         switch protection {
-        case .tmp: ("tmp", ["/tmp", "/var/tmp"])
+        case .tmp: ("tmp", PrivateTemporaryDirectory.parents)
         case .system: ("system", ["/usr", "/boot", "/efi", "/etc"])
         case .home: ("home", ["/home", "/root", "/run/user"])
         case .privileges: ("privileges", [])

@@ -33,7 +33,7 @@ package struct RunnerPlan: Hashable, Sendable {
     /// The user ID with which the proxy connects to `listener` or to an attached run.
     package var proxyUserID: UInt32 = 0
     package var proxyGroupIDs: [UInt32] = []
-    /// Whether the job is neither scheduled nor a task, so that it must not exit before it is ready.
+    /// Whether the job must neither exit before it is ready, nor daemonize unless `isDaemon` is set.
     package var isService = true
     /// Whether a successful exit ends the job, and so counts even before the health probe has passed.
     package var mayFinish = false

@@ -21,6 +21,9 @@ struct JobProcesses {
     var handover: Handover?
     /// The status of a command that failed but left processes that the run waits for.
     var commandFailure: RunExit.Status?
+    /// The status of a command whose leftovers the runner follows, which is the run's status.
+    var commandStatus: RunExit.Status?
+    var nextLeftoverListing: Duration?
 }
 
 extension RunStateMachine {
@@ -64,6 +67,7 @@ extension RunStateMachine {
         guard processID == self.processes.main else { return }
         self.processes.main = nil
         let isClean = status == .exited(code: 0)
+        let status = self.processes.commandStatus ?? status
         guard self.isSupervised else { return self.finish(status ?? .exited(code: 0)) }
         // The process that reaped the main process is expected to pass its status on.
         if status == nil, let first = self.processes.first { return self.follow(first) }
@@ -72,6 +76,13 @@ extension RunStateMachine {
             self.startHandover(after: status)
         } else if self.plan.isDaemon, isClean || !self.processes.isDetached {
             if !isClean { self.processes.commandFailure = status }
+            self.follow(survivor)
+        } else if self.followsLeftovers, let status {
+            // Most leftovers end before they are worth a report.
+            if self.processes.commandStatus == nil {
+                self.processes.nextLeftoverListing = self.clock + .seconds(1)
+            }
+            self.processes.commandStatus = status
             self.follow(survivor)
         } else {
             if isClean, self.plan.isService, !self.processes.isDetached,
@@ -85,6 +96,12 @@ extension RunStateMachine {
             }
             self.endJob(status)
         }
+    }
+
+    mutating func listLeftoversIfDue() {
+        guard let due = self.processes.nextLeftoverListing, self.clock >= due else { return }
+        self.processes.nextLeftoverListing = self.clock + .seconds(10)
+        self.effects.append(.listLeftovers)
     }
 
     /// Judges the exit of the last main process.

@@ -154,6 +154,7 @@ extension Simulation {
     ) {
         switch effect {
         case .report(let report): self.send(report, runner, host, name)
+        case .listLeftovers: preconditionFailure("no simulated run is attached")
         case .start(let task):
             self.log(host, "runner", "\(name) starts \(task)")
             self.statistics.hooksAndProbes += 1
