@@ -90,5 +90,9 @@ int holdfast_run_mount_hidden(const char *path) {
 }
 
 int holdfast_run_mount_bind(const char *source, const char *path) {
-    return result_of(mount(source, path, NULL, MS_BIND, NULL));
+    /* The remount also drops the host's noexec, which a container may have locked. */
+    unsigned long flags = MS_BIND | MS_REMOUNT | MS_NOSUID | MS_NODEV;
+    if (mount(source, path, NULL, MS_BIND, NULL) < 0) return -errno;
+    if (mount(NULL, path, NULL, flags, NULL) == 0) return 0;
+    return result_of(mount(NULL, path, NULL, flags | MS_NOEXEC, NULL));
 }

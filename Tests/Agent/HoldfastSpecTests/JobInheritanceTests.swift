@@ -20,12 +20,14 @@ struct JobInheritanceTests {
 
     @Test("The shorthand for 'restart' merges with a mapping in either direction")
     func restartShorthand() throws {
-        let expected = RestartPolicy(condition: .never, delay: .seconds(5))
+        let expected = RestartPolicy(condition: .onFailure, delay: .seconds(5))
         #expect(
-            try Self.job("{command: [x], restart: never}", over: "{restart: {delay: 5s}}").restart
+            try Self.job("{command: [x], restart: on-failure}", over: "{restart: {delay: 5s}}")
+                .restart
                 == expected)
         #expect(
-            try Self.job("{command: [x], restart: {delay: 5s}}", over: "{restart: never}").restart
+            try Self.job("{command: [x], restart: {delay: 5s}}", over: "{restart: on-failure}")
+                .restart
                 == expected)
     }
 

@@ -1,8 +1,9 @@
 import HoldfastAPI
 import HoldfastCore
-import HoldfastRecords
 import HoldfastSpec
 import Testing
+
+@testable import HoldfastRecords
 
 @Suite("The policy for leftover processes")
 struct LeftoverPolicyTests {
@@ -33,6 +34,38 @@ struct LeftoverPolicyTests {
         for fields in ["restart: never", "restart: never\nleftovers: stop"] {
             #expect(try !parseJob("command: [work]\n" + fields).mustStayInForeground)
         }
+    }
+
+    @Test("A daemon that rc3 has stored stays one until its definition changes")
+    func storedDaemon() throws {
+        let stored = JobSpec(
+            command: ["work"], restart: RestartPolicy(condition: .never), orphanPolicy: .wait)
+        var shown = try JobDocument(stored).spec()
+        shown.restoreEarlierDefaults()
+        #expect(stored.isDaemon && stored.hasEarlierDefaults && shown == stored)
+        for (fields, isDaemon) in [("\nleftovers: wait", true), ("", false)] {
+            var spec = try parseJob("command: [work]\nrestart: never" + fields)
+            spec.keepDefaults(of: stored)
+            #expect(spec.isDaemon == isDaemon && stored.isRunEquivalent(to: spec))
+        }
+    }
+
+    @Test(
+        "The stored form of a one-time job differs from rc3's only in the restart limit",
+        arguments: [("", OrphanProcessPolicy?.none), ("stop", nil), ("wait", .wait)])
+    func storedForm(named: String, earlier: OrphanProcessPolicy?) throws {
+        func bytes(_ spec: JobSpec) -> [UInt8] {
+            var writer = ByteWriter()
+            writer.write(spec)
+            return writer.bytes
+        }
+        let spec = try parseJob(
+            "command: [work]\nrestart: never" + (named.isEmpty ? "" : "\nleftovers: " + named))
+        let old = JobSpec(command: ["work"], restart: spec.restart, orphanPolicy: earlier)
+        #expect(bytes(spec) == bytes(old) && spec.restartLimit == nil)
+        var reader = ByteReader(bytes(spec))
+        let decoded = try reader.jobSpec()
+        #expect(decoded == spec && bytes(decoded) == bytes(spec))
     }
 
     @Test("A stored job keeps the earlier default until its definition changes")

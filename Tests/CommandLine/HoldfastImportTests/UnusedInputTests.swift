@@ -124,6 +124,38 @@ struct UnusedInputTests {
         }
     }
 
+    @Test("A disabled service is in use if a unit in use starts it, imported or not")
+    func startedByOthers() throws {
+        let wants = Self.etc + "multi-user.target.wants/"
+        let install = "[Install]\nWantedBy=multi-user.target\n"
+        let starters = [
+            "a.socket": "[Socket]\nListenStream=1\n", "a.path": "[Path]\nPathExists=/x\n",
+            "b.path": "[Path]\nUnit=a.service\n", "b.target": "[Unit]\nWants=a.service\n",
+            "b.service": "[Unit]\nRequires=x.service a.service\n" + Self.service,
+        ]
+        for (name, text) in starters {
+            for link in [name, "other.service"] {
+                let files = [
+                    Self.lib + "a.service": Self.installable, Self.etc + name: text + install,
+                    wants + link: "-> ../" + link,
+                ]
+                let result = try self.convert(.systemd, [Self.lib + "a.service"], of: files)
+                #expect(result.jobs == (link == name ? ["a"] : []), "\(result.text)")
+            }
+        }
+    }
+
+    @Test("supervisord does not read a directory that its configuration does not include")
+    func otherDirectory() throws {
+        for (pattern, jobs) in [("other/*.conf", []), ("/etc/supervisor/conf.d/*.conf", ["b"])] {
+            let files = [
+                "supervisord.conf": "[include]\nfiles = \(pattern)\n",
+                "conf.d/b.conf": "[program:b]\ncommand=/opt/b\n",
+            ]
+            #expect(try self.convert(.supervisord, ["conf.d/b.conf"], of: files).jobs == jobs)
+        }
+    }
+
     @Test("Of two units with one name, and of two drop-ins, only the one in use counts")
     func replacedFiles() throws {
         let files = [

@@ -169,6 +169,7 @@ struct RunnerPreparationTests: GuardSuite {
                 }.count { FileManager.default.fileExists(atPath: "\($0)/tmp/\(file)") }
             }
             let script = """
+                grep -q ' /tmp rw,nosuid,nodev' /proc/self/mountinfo || exit
                 mkdir -m 0 /tmp/\(file) /var/tmp/\(file) && echo made
                 while [ -e /tmp/\(file) ]; do sleep 0.05; done
                 """

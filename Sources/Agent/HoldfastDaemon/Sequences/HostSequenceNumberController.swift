@@ -215,11 +215,10 @@ final class HostSequenceNumberController {
             command: command + ["\(old)", "\(new)"],
             environment: spec.environment + [
                 EnvironmentVariable(name: "HOLDFAST_NEW", value: "\(new)"),
-                EnvironmentVariable(name: "HOLDFAST_OLD", value: "\(old)"),
+                EnvironmentVariable(name: JobSpec.renumberVariable, value: "\(old)"),
             ], directory: spec.directory, user: spec.user, group: spec.group,
             placement: Placement(require: [Label(name: "host", value: host.text)]),
-            restart: RestartPolicy(condition: .onFailure), orphanPolicy: .wait,
-            attributes: spec.attributes)
+            restart: RestartPolicy(condition: .onFailure), attributes: spec.attributes)
         (job.role, job.plan.hasContainerVariables) = (spec.role, spec.container != nil)
         job.plan.environmentFiles = spec.plan.environmentFiles
         job.plan.directories = spec.plan.directories.filter { $0.kind != .runtime }

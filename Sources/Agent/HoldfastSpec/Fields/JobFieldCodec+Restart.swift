@@ -92,7 +92,8 @@ extension JobFieldCodec {
     // MARK: Writing
 
     private static func writeRestart(_ spec: JobSpec, includeDefaults: Bool) -> YAMLNode? {
-        let restart = spec.restart
+        var restart = spec.restart
+        restart.limit = spec.restartLimit
         var defaults = RestartPolicy()
         let moveAfter =
             restart.moveAfter == defaults.moveAfter

@@ -114,14 +114,18 @@ extension ClusterCache {
         of record: KeyRecord, _ candidates: [PlacementOrder.Candidate]?, at now: EventTime
     ) -> String? {
         guard let spec = record.job?.spec, let zone = spec.schedule?.zone,
-            let capable = self.health.unreadableZones[zone], let candidates,
+            let lacking = self.health.hostsWithoutZones[zone], let candidates,
             self.health.status.quorum.isAvailable, self.health.knowsPeerLiveness,
             record.schedule?.pause(at: self.clusterTime(at: now)) == nil
         else { return nil }
         let hasHost = candidates.contains {
-            capable.contains($0.host) && PlacementOrder.isEligible($0, spec.placement)
+            !lacking.contains($0.host) && PlacementOrder.isEligible($0, spec.placement)
         }
-        return hasHost ? nil : zone
+        let lacksZone = candidates.contains {
+            lacking.contains($0.host) && PlacementOrder.isEligible($0, spec.placement)
+        }
+        // Without a calendar, this host cannot tell that a tick waits for a host.
+        return !hasHost && (lacksZone || lacking.contains(self.host)) ? zone : nil
     }
 
     /// Returns whether it is certain that no available host satisfies the job's placement.

@@ -220,6 +220,9 @@ extension PeerMessage {
 
 /// A hash of one host's rules for a time zone, used to detect differing tzdata versions.
 package struct TimeZoneFingerprint: Hashable, Sendable {
+    /// The fingerprint of a zone that the host has failed to load.
+    static let unreadable: UInt64 = 0
+
     package var name: String
     package var fingerprint: UInt64
 

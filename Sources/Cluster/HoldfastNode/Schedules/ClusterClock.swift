@@ -371,22 +371,15 @@ struct ClusterClock: Sendable {
         return offsets.sorted { $0.key < $1.key }.map { ($0.key, $0.value - cluster) }
     }
 
-    /// Returns the peers that have recently reported rules for a time zone.
-    func hosts(withZone name: String, at now: EventTime) -> Set<HostName> {
-        let oldest = self.oldestSampleNanoseconds(at: now)
-        let peers = self.peers.filter { _, peer in
-            peer.receivedAtNanoseconds >= oldest && peer.zones.contains { $0.name == name }
-        }
-        return Set(peers.keys)
-    }
-
     /// Returns each peer and time zone for which the peer's rules differ from the local rules.
     func zoneMismatches(from localFingerprint: (String) -> UInt64?) -> [(
         host: HostName, zone: String
     )] {
         self.peers.sorted { $0.key < $1.key }.flatMap { host, clock in
             clock.zones.compactMap { zone in
-                guard let fingerprint = localFingerprint(zone.name), fingerprint != zone.fingerprint
+                guard let fingerprint = localFingerprint(zone.name),
+                    fingerprint != zone.fingerprint,
+                    zone.fingerprint != TimeZoneFingerprint.unreadable
                 else {
                     return nil
                 }

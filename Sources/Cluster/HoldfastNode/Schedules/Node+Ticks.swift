@@ -103,6 +103,7 @@ extension Node {
         from host: HostName
     ) {
         self.clock.timekeeper = self.timekeeper
+        self.calendars.recordZones(zones, of: host)
         let voters = self.otherVoters
         if voters.contains(host) || self.clock.makeRoom(for: host, keeping: voters, at: self.now) {
             let delay = (self.failureDetector.roundTrip(to: host)?.shortest ?? .zero) / 2

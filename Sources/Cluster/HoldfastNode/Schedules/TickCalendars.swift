@@ -54,6 +54,7 @@ struct TickCalendars: Sendable {
     /// It is cleared when it is full.
     private var recent: [Indirect<JobSchedule>: TickCalendar] = [:]
     private var zones: [String: Zone] = [:]
+    private var unreadableByPeer: [HostName: [String]] = [:]
     /// The fingerprints of the time zones in use, limited to the number that fits into one clock
     /// message.
     private(set) var zoneFingerprints: [TimeZoneFingerprint] = []
@@ -170,11 +171,11 @@ struct TickCalendars: Sendable {
         return true
     }
 
-    /// Recomputes the fingerprints of the loaded zones, sorted by name and limited to one clock
-    /// message.
+    /// Recomputes the fingerprints of the zones, sorted by name and limited to one clock message.
     private mutating func updateFingerprints() {
         let known = self.zones.compactMap { name, zone in
-            zone.rules.map { TimeZoneFingerprint(name: name, fingerprint: $0.fingerprint) }
+            (zone.rules?.fingerprint ?? zone.failure.map { _ in TimeZoneFingerprint.unreadable })
+                .map { TimeZoneFingerprint(name: name, fingerprint: $0) }
         }
         self.zoneFingerprints = Array(
             known.sorted { $0.name < $1.name }.prefix(Self.zonesPerMessage))
@@ -191,9 +192,22 @@ struct TickCalendars: Sendable {
         }
     }
 
-    /// The time zones that this host has failed to load.
-    var unreadableZones: [String] {
-        self.zones.filter { $0.value.rules == nil && $0.value.failure != nil }.keys.sorted()
+    /// Records which time zones a peer cannot load, according to its latest fingerprints.
+    mutating func recordZones(_ zones: [TimeZoneFingerprint], of host: HostName) {
+        let names = zones.filter { $0.fingerprint == TimeZoneFingerprint.unreadable }.map(\.name)
+        self.unreadableByPeer[host] = names.isEmpty ? nil : names
+    }
+
+    /// Returns the hosts that are known to have failed to load each time zone.
+    func hostsWithoutZones(localHost: HostName) -> [String: Set<HostName>] {
+        var hosts: [String: Set<HostName>] = [:]
+        for (name, zone) in self.zones where zone.rules == nil && zone.failure != nil {
+            hosts[name] = [localHost]
+        }
+        for (host, names) in self.unreadableByPeer {
+            for name in names { hosts[name, default: []].insert(host) }
+        }
+        return hosts
     }
 
     /// Warnings for operators about the time zones that this host cannot load.

@@ -27,8 +27,8 @@ package struct NodeHealth: Sendable {
     package var separateHosts: [HostName] = []
     /// Whether this cluster was restored, and starts nothing until it is released (R13).
     package var isOnHold = false
-    /// The time zones of schedules that this host cannot load, each with the hosts that can.
-    package var unreadableZones: [String: Set<HostName>] = [:]
+    /// The time zones of schedules, each with the hosts that are known to have failed to load it.
+    package var hostsWithoutZones: [String: Set<HostName>] = [:]
     /// Whether this host was removed, but is the voter of an external store until another takes over (V9).
     package var awaitsSuccessor = false
     /// The key that each peer last reported to have on record for this host (M17).
@@ -126,9 +126,7 @@ extension Node {
         health.longestRoundTrip = self.longestRoundTrip
         health.knowsPeerLiveness = self.knowsPeerLiveness
         health.knowsClusterTime = self.clock.isEstablished
-        for zone in self.calendars.unreadableZones {
-            health.unreadableZones[zone] = self.clock.hosts(withZone: zone, at: now)
-        }
+        health.hostsWithoutZones = self.calendars.hostsWithoutZones(localHost: self.settings.host)
         health.unresponsive = Set(self.otherVoters.filter { self.isUnresponsive($0, at: now) })
         health.down = Set(self.hosts.filter { self.isDown($0, at: now) })
         for (host, directory) in self.voterChange.amnesic

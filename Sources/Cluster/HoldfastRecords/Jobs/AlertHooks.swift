@@ -321,7 +321,7 @@ extension JobSpec {
         other.start = self.start
         other.placement.spread = self.placement.spread
         // It applies from the next run, and must not repeat a one-time job.
-        if self.isOneTime, self.runsToEnd { other.orphanPolicy = self.orphanPolicy }
+        if self.runsOnce { other.orphanPolicy = self.orphanPolicy }
         // The other restart settings are read from the record when a run ends.
         let condition = other.restart.condition
         other.restart = self.restart

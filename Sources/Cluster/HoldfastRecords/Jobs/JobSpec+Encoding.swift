@@ -78,7 +78,7 @@ extension JobSpec {
         .init(
             18, .integer(in: 1...100), default: 5, get: { $0.logs.fileCount },
             set: { $0.logs.fileCount = $1 }),
-        .init(19, .tag, get: { $0.orphanPolicy }, set: { $0.orphanPolicy = $1 }),
+        .init(19, .tag, get: { $0.storedOrphanPolicy }, set: { $0.orphanPolicy = $1 }),
         .init(20, .schedule, get: { $0.schedule }, set: { $0.schedule = $1 }),
         .init(21, .attributes, default: [:], get: { $0.attributes }, set: { $0.attributes = $1 }),
         .init(22, .hostNumber, get: { $0.number }, set: { $0.number = $1 }),
@@ -139,7 +139,9 @@ extension ByteWriter {
 extension ByteReader {
     mutating func jobSpec() throws(WireFormatError) -> JobSpec {
         let command = try ByteCodec.nonEmptyCommand.read(&self)
-        return try self.read(JobSpec.fields, into: JobSpec(command: command))
+        var spec = try self.read(JobSpec.fields, into: JobSpec(command: command))
+        spec.finishDecodingOrphanPolicy()
+        return spec
     }
 
     /// Reads the bytes of a job's specification without decoding or validating its fields.

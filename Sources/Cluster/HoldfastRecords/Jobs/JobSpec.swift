@@ -30,7 +30,7 @@ package struct JobSpec: Hashable, Sendable {
     ///
     /// See `setOrphanPolicy` and `effectiveOrphanPolicy`.
     package var orphanPolicy: OrphanProcessPolicy?
-    /// Whether the submitted definition names that policy, which is not stored.
+    /// Whether the submitted definition names that policy.
     @Incidental package var namesOrphanPolicy = false
     /// The job's schedule, or `nil` if the job runs continuously.
     @Indirect package var schedule: JobSchedule?

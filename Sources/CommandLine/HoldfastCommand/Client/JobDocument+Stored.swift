@@ -20,13 +20,13 @@ extension JobDocument {
                 exitStatus: .unavailable)
         }
     }
-}
 
-extension KeyDocument {
-    /// Returns the job of this key as the cluster has stored it, for a comparison with a file.
-    func storedSpec(of key: HoldfastCore.Key) throws(CommandFailure) -> JobSpec? {
-        var spec = try self.job?.storedSpec(of: key)
-        if self.hasEarlierDefaults == true { spec?.orphanPolicy = nil }
+    /// Returns the job of a key as the cluster has stored it, including its earlier defaults.
+    func storedSpec(of key: HoldfastCore.Key, in document: KeyDocument) throws(CommandFailure)
+        -> JobSpec
+    {
+        var spec = try self.storedSpec(of: key)
+        if document.hasEarlierDefaults == true { spec.restoreEarlierDefaults() }
         return spec
     }
 }

@@ -108,7 +108,6 @@ struct ApplyCommand: ParsableCommand {
                 key: $0.key.text,
                 // An explicit default can replace the earlier one of a stored job.
                 job: JobDocument($0.spec, includesDefaults: $0.spec.namesOrphanPolicy),
-
                 set: inputs.sets[$0.file])
         }
         let deletions = pruned.map { ApplyRequest.Deletion(key: $0.key, ifRevision: $0.revision) }

@@ -63,7 +63,7 @@ struct DiffCommand: ParsableCommand {
         for var job in file.jobs {
             let document = current[ByteEqualString(job.key.text)]
             if let document { try JobRedactionNotice.requireUnredacted(document) }
-            let old = try document?.storedSpec(of: job.key)
+            let old = try document.flatMap { try $0.job?.storedSpec(of: job.key, in: $0) }
             job.spec.settleSequenceKind(like: old)
             job.spec.keepDefaults(of: old)
             let difference = JobDifference(

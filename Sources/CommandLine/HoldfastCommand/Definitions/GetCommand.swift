@@ -146,7 +146,7 @@ struct GetCommand: ParsableCommand {
                         + "use -o json to include the job")
                 continue
             }
-            jobs.append((key, try job.storedSpec(of: key)))
+            jobs.append((key, try job.storedSpec(of: key, in: document)))
         }
         return jobs
     }

@@ -28,7 +28,7 @@ struct JobsFileComparison {
         var current: [Key: (document: KeyDocument, spec: JobSpec?)] = [:]
         for document in keys {
             guard let key = try? Key(document.key), document.job != nil else { continue }
-            current[key] = (document, try? document.storedSpec(of: key))
+            current[key] = (document, try? document.job?.storedSpec(of: key, in: document))
         }
         // The sets that are these files, as another host or directory has named them.
         var aliases: Set<String> = []

@@ -132,7 +132,7 @@ struct DrillPlan {
             steps.append(
                 "Move it to \(self.destinations.joined(separator: ", then to "))"
                     + (self.canReturn ? ", then back to \(self.origin)." : "."))
-        } else if self.spec.restart.limit != nil {
+        } else if self.spec.restartLimit != nil {
             steps.append("Restart it, so that the kill does not count toward its restart limit.")
         }
         return ["This drill will interrupt job '\(self.key)', which is running on \(self.origin):"]

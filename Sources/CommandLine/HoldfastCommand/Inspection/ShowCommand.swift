@@ -103,7 +103,8 @@ struct ShowCommand: ParsableCommand {
         if let job = document.job, (try? JobRedactionNotice.requireUnredacted(document)) != nil {
             title("Definition")
             do {
-                let spec = self.environment.redacting(try job.storedSpec(of: self.key))
+                let spec = self.environment.redacting(
+                    try job.storedSpec(of: self.key, in: document))
                 Output.text(JobsFile.serialize([(self.key, spec)]))
             } catch {
                 Output.line(TerminalSanitizer.sanitize("\(error.summary); \(error.next)"))

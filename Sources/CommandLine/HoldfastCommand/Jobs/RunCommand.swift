@@ -182,8 +182,10 @@ struct RunCommand: ParsableCommand {
     private func warnIfDefinitionDiffers(_ document: KeyDocument, _ requested: JobDocument) throws {
         guard let job = document.job else { return }
         var wanted = try requested.spec()
+        let requestedPolicy = wanted.effectiveOrphanPolicy
         if self.restart == nil { wanted.restart = try job.spec().restart }
-        if self.options.leftovers == nil { wanted.orphanPolicy = try job.spec().orphanPolicy }
+        let policy = try job.spec().effectiveOrphanPolicy
+        wanted.setOrphanPolicy(self.options.leftovers == nil ? policy : requestedPolicy)
         guard try job.spec() != wanted else { return }
         let key = TerminalSanitizer.shellQuote(self.key.text)
         let difference =

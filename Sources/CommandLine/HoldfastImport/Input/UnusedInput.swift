@@ -11,7 +11,7 @@ struct UnusedInput {
 
     private let context: ImportContext
     private let paths: Set<String>
-    /// The patterns for file names in the `[include]` sections of the given supervisord files.
+    /// The patterns in the `[include]` sections of the given supervisord files.
     private let includedNames: [String]
     private var host: ImportHostFacts { self.context.host }
 
@@ -60,15 +60,22 @@ struct UnusedInput {
         {
             patterns = Self.includedNames(in: InputText(.init(path: nil, file: main)), self.context)
         }
-        if patterns.isEmpty { patterns = [usual] }
-        guard !patterns.contains(where: path.fileName.matches) else { return nil }
+        if patterns.isEmpty { patterns = [directory.fileName + "/" + usual] }
+        guard !patterns.contains(where: { Self.isIncluded(path, by: $0) }) else { return nil }
         return "supervisord includes only the files \(patterns.prefix(3).joined(separator: " "))"
+    }
+
+    /// Compares only the last directory, because the files may have been copied from another machine.
+    private static func isIncluded(_ path: String, by pattern: String) -> Bool {
+        guard pattern.has("/"), path.fileName.matches(pattern.fileName) else { return false }
+        let directory = pattern.directoryName.fileName
+        return directory.contains("%(ENV_") || path.directoryName.fileName.matches(directory)
     }
 
     private static func includedNames(in file: InputText, _ context: ImportContext) -> [String] {
         // The conversion reports the mistakes of a file.
         SupervisordSection.parse(file, ImportContext(context.options))
             .filter { $0.kind == "include" }
-            .flatMap { $0.settings["files"]?.value.words.prefix(64) ?? [] }.map(\.fileName)
+            .flatMap { $0.settings["files"]?.value.words.prefix(64) ?? [] }
     }
 }

@@ -8,13 +8,15 @@ struct SystemdInstallation {
         .map { $0 + "/systemd/system" }
     /// The types of units that are not imported.
     static let otherTypes = "socket target mount automount path swap slice scope device".words
+    /// The settings with which `systemctl enable` makes another unit start this one.
+    static let installSettings = ["WantedBy", "RequiredBy", "UpheldBy"]
 
     private let host: ImportHostFacts
 
     init(_ host: ImportHostFacts) { self.host = host }
 
     /// Returns the path that stands for `/`, if a file is in one of the system's directories.
-    private func root(of path: String) -> String? {
+    func root(of path: String) -> String? {
         let directory = self.host.absolute(path).directoryName
         return Self.systemDirectories.lazy.compactMap(directory.before).first
     }
@@ -53,16 +55,18 @@ struct SystemdInstallation {
 
     /// Returns whether a unit could be enabled where it is installed, but is neither enabled nor running.
     func isDisabled(_ unit: SystemdUnit) -> Bool {
-        let path = unit.origin.file
+        Self.installSettings.contains { unit.peek("Install." + $0) != nil }
+            && self.isIdle(unit.name, at: unit.origin.file)
+    }
+
+    /// Returns whether it is known that the unit at `path` is neither enabled nor running.
+    func isIdle(_ unit: String, at path: String) -> Bool {
         // A directory without any links is a collection of files, and says nothing about their use.
         guard let root = self.root(of: path),
-            !self.host.files("*.wants", in: root + "/etc/systemd/system").isEmpty,
-            ["WantedBy", "RequiredBy", "UpheldBy"].contains(where: {
-                unit.peek("Install." + $0) != nil
-            })
+            !self.host.files("*.wants", in: root + "/etc/systemd/system").isEmpty
         else { return false }
         // A pattern also finds a link that leads nowhere, as those of the running units do.
-        let name = unit.name.substituting("\\", with: "\\\\").replacing("@.", with: "@*.")
+        let name = unit.substituting("\\", with: "\\\\").replacing("@.", with: "@*.")
         let links = ["*.wants/", "*.requires/", "*.upholds/"].flatMap { kind in
             self.directories(beside: path).flatMap { self.host.files(kind + name, in: $0) }
         }

@@ -11,6 +11,8 @@ final class SystemdUnitLoader {
     private var files: [String: InputText] = [:]
     /// The size of the units parsed so far, in which a shared drop-in counts once for each unit.
     private var parsedBytes = 0
+    /// The units of each system, by its root directory.
+    private var starters: [String: SystemdStarters] = [:]
 
     private init(_ context: ImportContext) { self.context = context }
 
@@ -101,22 +103,19 @@ final class SystemdUnitLoader {
                     file.whole, "The service of this timer was not found. Pass its file too.")
             }
         }
-        let required = self.requiredUnits
         for (name, file) in self.units where name.hasSuffix(".service") && !self.context.isFull {
             guard !self.hasInstance(name), self.hasCapacity(for: file) else { continue }
             let service = SystemdServiceConverter(self.load(name, file), self.context)
             let socket = service.unit.stem + ".socket"
-            var isStartedByOther = required.contains(name)
             if let path = self.directories(of: file).map({ $0 + "/" + socket })
                 .first(where: self.context.host.exists)
             {
-                isStartedByOther = true
                 service.job.warn(
                     InputLine(file: path),
                     "Holdfast passes no sockets to a job. Make the program listen by itself, and "
                         + "set 'port' or 'socket'.")
             }
-            self.convert(service, file, timers: timers[name] ?? [], isStartedByOther)
+            self.convert(service, file, timers: timers[name] ?? [])
         }
         for (name, files) in self.dropIns.sorted(by: { $0.key < $1.key })
         where !self.usedDropIns.contains(name) {
@@ -130,15 +129,25 @@ final class SystemdUnitLoader {
     /// Converts a service with the timers that systemd uses, or as a comment if nothing starts it.
     private func convert(
         _ service: SystemdServiceConverter, _ file: InputText,
-        timers: [(unit: SystemdUnit, reasonForDisuse: String?)], _ isStartedByOther: Bool
+        timers: [(unit: SystemdUnit, reasonForDisuse: String?)]
     ) {
         let used = timers.filter { $0.reasonForDisuse == nil }.map(\.unit)
         let isDisabled = self.installation.isDisabled(service.unit)
         var reason = self.reasonToIgnore(file)
         if reason == nil, used.isEmpty, isDisabled || !service.isEnabled {
             reason = timers.first?.reasonForDisuse
-            if reason == nil, isDisabled, !isStartedByOther {
+            if reason == nil, isDisabled {
                 reason = "\(service.unit.name) is neither enabled nor running"
+            }
+            if reason != nil, let starter = self.starter(of: service.unit, timers.map(\.unit.name))
+            {
+                reason = nil
+                if starter.hasSuffix(".path") || starter.hasSuffix(".timer") {
+                    service.job.warn(
+                        file.whole,
+                        "In systemd, \(starter) starts this service. The job starts when it is "
+                            + "applied instead.")
+                }
             }
         }
         if let reason {
@@ -160,12 +169,14 @@ final class SystemdUnitLoader {
             ?? (self.installation.isDisabled(timer) ? "\(timer.name) is not enabled" : nil)
     }
 
-    /// The names of the units that another imported unit starts with itself.
-    private var requiredUnits: Set<String> {
-        let settings = self.units.lazy.flatMap(\.file.lines).compactMap { $0.text.cut(at: "=") }
-        return Set(
-            settings.filter { ["Wants", "Requires", "BindsTo", "Upholds"].contains($0.0.trimmed) }
-                .flatMap(\.1.words))
+    /// Returns a unit in use that starts a service, other than its imported timers.
+    private func starter(of unit: SystemdUnit, _ timers: [String]) -> String? {
+        guard let root = self.installation.root(of: unit.origin.file) else { return nil }
+        if self.starters[root] == nil {
+            self.starters[root] = SystemdStarters(
+                in: self.installation.directories(beside: unit.origin.file), self.context.host)
+        }
+        return self.starters[root]?.starter(of: unit.name, except: timers)
     }
 
     private func hasCapacity(for file: InputText) -> Bool {

@@ -21,7 +21,8 @@ extension EndToEndTests {
                     "  tick: {shell: '\(script("tick"))', schedule: {cron: '@yearly'}, "
                         + "on_failure: '\(script("alert"))'}\n")
                 try TestFile.write(
-                    "{version: 1, jobs: {once: {shell: '\(script("once"))', restart: never}}}",
+                    "{version: 1, jobs: {once: {shell: '\(script("once"))', restart: never}, "
+                        + "next: {shell: id, restart: never, depends_on: [once]}}}",
                     to: directory + "/once.yaml")
                 let field = "set 'leftovers: stop'"
                 for (name, command, advice) in [
