@@ -97,7 +97,7 @@ extension EndToEndTests {
                 for host in cluster.hosts {
                     host.agentEnvironment = ["LD_LIBRARY_PATH=\(directory)/lib"]
                 }
-                try cluster.form()
+                try cluster.start()
                 try database.set("log_statement", to: "all")
                 try cluster.retryUntilSuccess(
                     "grep -q 'statement: BEGIN; SELECT' \(directory)/*.log")
