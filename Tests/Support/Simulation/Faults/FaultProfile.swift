@@ -59,7 +59,7 @@ package enum FaultProfile: String, CaseIterable, Sendable {
     case collections
     /// Callers connect to the keys of a stored template that an operator changes, with the faults of `queues`.
     case templates
-    /// A host is reverted, cloned, rebuilt or revived, so that the cluster has a second side.
+    /// A host is reverted, cloned, rebuilt, revived or restored, so that the cluster has a second side.
     case twins
     /// Voters, non-voters and witnesses keep leaving and joining, on both kinds of engine.
     case departures
@@ -137,7 +137,8 @@ package enum FaultProfile: String, CaseIterable, Sendable {
         case .twins:
             var settings = SimulationSettings.faultFree(
                 seed: seed, hostCount: [2, 3, 3, 4][Int(seed % 4)], keyCount: 2)
-            settings.lease = .defaults(leaseDuration: .seconds(seed % 3 == 0 ? 2 : 6))
+            let term = seed % 13 == 0 ? 600 : seed % 5 < 2 ? 2 : 6
+            settings.lease = .defaults(leaseDuration: .seconds(term))
             (settings.hasAccident, settings.initialMemberCount) = (true, 1)
             (settings.needsSynchronizedClocks, settings.plan.longDelay) = (true, .seconds(2))
             settings.plan.delay = .milliseconds(seed % 7 < 3 ? 30 : 2)

@@ -164,6 +164,7 @@ extension Simulation {
     /// Cuts a host's power, which stops all its processes at the same instant.
     package mutating func cutPower(_ host: Int) {
         self.log(host, "host", "loses power")
+        self.abandonConnections(of: host)
         for name in self.hosts[host].children.keys.sorted() { self.removeChild(host, name) }
         self.killGuard(host)
         self.killAgent(host)

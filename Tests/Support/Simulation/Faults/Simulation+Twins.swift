@@ -3,11 +3,16 @@ import HoldfastNode
 import HoldfastPaxos
 import HoldfastRecords
 
-/// The accidents of an operator that give a cluster a second side (I78 to I80).
+/// The accidents of an operator that give a cluster a second side (I78 to I81, I83 to I85).
 ///
 /// They break the assumptions of the other invariants, which are therefore not checked afterward.
 extension Simulation {
-    private var lease: Duration { self.settings.lease.leaseDuration }
+    var lease: Duration { self.settings.lease.leaseDuration }
+
+    /// The machines of the voters, without any copies.
+    var voters: [Int] {
+        (self.chosenConfiguration?.voters ?? []).compactMap { self.indices(of: $0.host).first }
+    }
 
     /// Forms a cluster, causes the accident of this seed, and checks what the hosts make of it.
     mutating func runAccident() {
@@ -23,18 +28,22 @@ extension Simulation {
         self.run(for: self.lease + self.random.duration(upTo: self.lease))
         guard self.violation == nil else { return }
         self.checker.hasSecondSide = true
-        switch (self.settings.seed / 4 % 5, self.hosts.count) {
+        switch (self.settings.seed / 4 % 9, self.hosts.count) {
         case (0, 3...): self.reviveLostHosts()
         case (0, _), (1, 2): self.revertSoleVoter()
         case (1, _): self.returnStaleHost()
         case (2, _): self.cloneDisk()
         case (3, _): self.reset(0, to: founding)
+        case (5, _): self.loseRefuser()
+        case (6, _): self.resetQuickly()
+        case (7, _): self.restartBesideAbsentMember()
+        case (8, _): self.releaseStandby()
         default: self.reset(self.random.below(self.hosts.count), to: nil)
         }
     }
 
-    private mutating func require(_ goal: String, _ condition: (Simulation) -> Bool) {
-        guard !self.run(within: .seconds(40), until: condition) else { return }
+    mutating func require(_ goal: String, _ condition: (Simulation) -> Bool) {
+        guard !self.run(within: max(.seconds(40), self.lease * 6), until: condition) else { return }
         self.checker.fail(.secondSideIsReported, "timed out waiting for \(goal)")
     }
 
@@ -46,28 +55,29 @@ extension Simulation {
     }
 
     /// Repeats a request until it succeeds.
-    private mutating func perform(_ request: NodeRequest, on host: Int) {
+    mutating func perform(_ request: NodeRequest, on host: Int) {
         for _ in 0..<40 where self.violation == nil {
             if let id = self.request(request, on: host) {
                 _ = self.run(within: .seconds(8)) { $0.responses[id] != nil }
                 switch self.responses[id] {
-                case .changed, .refused(.already, _), .membership(.done): return
+                case .changed, .refused(.already, _), .membership(.done), .membership(.restored):
+                    return
                 default: break
                 }
             }
-            self.run(for: .milliseconds(500))
+            self.run(for: max(.milliseconds(500), self.lease / 12))
         }
         self.checker.fail(.secondSideIsReported, "cannot \(Self.text(request))")
     }
 
-    private mutating func addMachine(named name: HostName, _ disk: SimulatedDisk? = nil) -> Int {
+    mutating func addMachine(named name: HostName, _ disk: SimulatedDisk? = nil) -> Int {
         let host = self.hosts.count
         self.addLinks(ofHostNamed: name)
         self.addHost(host, disk)
         return host
     }
 
-    private mutating func powerOn(_ host: Int) {
+    mutating func powerOn(_ host: Int) {
         self.restartGuard(host, after: .zero)
         self.restartAgent(host, after: .milliseconds(1))
     }
@@ -76,7 +86,7 @@ extension Simulation {
 
     /// Recovers without two voters, possibly gives their names to new hosts, and gives them power again.
     private mutating func reviveLostHosts() {
-        var lost = (self.chosenConfiguration?.voters ?? []).flatMap { self.indices(of: $0.host) }
+        var lost = self.voters
         let survivor = lost.remove(at: self.random.below(lost.count))
         for host in lost { self.cutPower(host) }
         self.run(for: self.lease)
@@ -120,22 +130,9 @@ extension Simulation {
         if keepsQuorum { self.part(from: [host]) }
     }
 
-    /// Starts a copy of a running host's disk on another machine.
-    private mutating func cloneDisk() {
-        let original = self.random.below(self.hosts.count)
-        let copy = self.addMachine(
-            named: self.names[original], SimulatedDisk(holding: self.hosts[original].disk.durable))
-        self.meet([copy])
-        self.run(for: self.lease)
-        if self.runsJobs(among: [copy]) {
-            self.checker.fail(.secondSideIsReported, "a clone runs jobs although it was refused")
-        }
-        self.part(from: [copy])
-    }
-
     /// Replaces one host while another is down, which then returns and refuses the replacement.
     private mutating func returnStaleHost() {
-        let voters = (self.chosenConfiguration?.voters ?? []).flatMap { self.indices(of: $0.host) }
+        let voters = self.voters
         let replaced = self.hosts.indices.first { !voters.contains($0) } ?? voters[0]
         let stale = voters[1]
         self.cutPower(replaced)
@@ -201,11 +198,11 @@ extension Simulation {
 
     // MARK: Checks
 
-    private func health(of host: Int) -> NodeHealth? {
+    func health(of host: Int) -> NodeHealth? {
         self.hosts[host].node?.value.health(at: self.hosts[host].clock.read(at: self.now))
     }
 
-    private func runsJobs(among hosts: [Int]) -> Bool {
+    func runsJobs(among hosts: [Int]) -> Bool {
         hosts.contains { self.hosts[$0].children.values.contains { !$0.isFrozen && !$0.isKilled } }
     }
 
@@ -220,7 +217,7 @@ extension Simulation {
         } ?? false
     }
 
-    private func others(than side: [Int]) -> [Int] {
+    func others(than side: [Int]) -> [Int] {
         self.hosts.indices.filter { !side.contains($0) }
     }
 
@@ -233,7 +230,7 @@ extension Simulation {
     }
 
     /// Keeps two sides apart for a while, and then checks them from one lease after they meet.
-    private mutating func meet(_ side: [Int]) {
+    mutating func meet(_ side: [Int]) {
         let apart = self.random.pick([.zero, self.lease * 4])
         for host in side {
             for other in self.others(than: side) {
@@ -267,7 +264,7 @@ extension Simulation {
     }
 
     /// Turns a side off, after which the other must run its jobs and report nothing.
-    private mutating func part(from side: [Int]) {
+    mutating func part(from side: [Int]) {
         for host in side { self.cutPower(host) }
         let rest = self.others(than: side)
         self.require("the problem to pass") {

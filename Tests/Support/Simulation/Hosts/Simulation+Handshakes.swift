@@ -16,6 +16,15 @@ struct SimulatedConnections: Sendable {
         let isAccepted: Bool
     }
 
+    /// A peer's name, as one agent process knows it.
+    struct Name: Hashable, Sendable {
+        let process: UInt64
+        let peer: HostName
+    }
+
+    var claims: [Name: PeerNameClaim] = [:]
+    /// The processes that have ended without closing their connections.
+    var vanished: Set<UInt64> = []
     /// The latest handshake on each link.
     var attempts: [Link: Attempt] = [:]
     /// The machine at whose address the peers expect each data directory.
@@ -62,6 +71,42 @@ extension Simulation {
         return isAccepted ? receiver : nil
     }
 
+    /// Records that a frame of a connected host arrives, unless the link is cut.
+    mutating func recordFrame(from dialer: Int, to receiver: Int) {
+        guard self.isReachable(dialer, receiver) else { return }
+        let (name, now) = (self.name(of: dialer, at: receiver), self.now - .zero)
+        self.connections?.claims[name]?.didReceiveFrame(atNanoseconds: now.wholeNanoseconds)
+    }
+
+    /// Leaves the connections of an agent open at its peers, as a loss of power does.
+    mutating func abandonConnections(of host: Int) {
+        let process = self.process(on: host)
+        self.connections?.vanished.insert(process)
+    }
+
+    private func process(on host: Int) -> UInt64 {
+        UInt64(host) << 32 | self.hosts[host].agentIncarnation
+    }
+
+    private func name(of dialer: Int, at receiver: Int) -> SimulatedConnections.Name {
+        .init(process: self.process(on: receiver), peer: self.names[dialer])
+    }
+
+    private mutating func admit(_ dialer: Int, at receiver: Int) -> PeerNameClaim.Verdict {
+        let name = self.name(of: dialer, at: receiver)
+        var claim = self.connections?.claims[name] ?? PeerNameClaim()
+        if let holder = claim.holder, self.connections?.vanished.contains(holder) == false,
+            !self.isConnected(Int(holder >> 32), to: receiver)
+        {
+            claim.didClose()
+        }
+        let verdict = claim.admit(
+            self.process(on: dialer), silence: self.settings.lease.heartbeatInterval * 3,
+            atNanoseconds: (self.now - .zero).wholeNanoseconds)
+        self.connections?.claims[name] = claim
+        return verdict
+    }
+
     private func member(_ name: HostName, of host: Int) -> Member? {
         self.hosts[host].node?.value.members.first { $0.host == name }
     }
@@ -77,11 +122,13 @@ extension Simulation {
         }
     }
 
-    private func isConnected(_ dialer: Int, to receiver: Int) -> Bool {
+    func isConnected(_ dialer: Int, to receiver: Int) -> Bool {
         guard let attempt = self.connections?.attempts[.init(dialer: dialer, receiver: receiver)]
         else { return false }
         return attempt.isAccepted
             && attempt.incarnations == [dialer, receiver].map { self.hosts[$0].agentIncarnation }
+            && self.connections?.claims[self.name(of: dialer, at: receiver)]?.holder
+                == self.process(on: dialer)
             && self.knows(dialer, receiver) && self.knows(receiver, dialer)
     }
 
@@ -98,13 +145,14 @@ extension Simulation {
             refusal = node.value.hasRetired(directory, of: name) ? .removed : .unknown
         } else if !hasKey {
             return false
-        } else if self.indices(of: name).contains(where: {
-            $0 != dialer && self.isConnected($0, to: receiver) && self.isReachable($0, receiver)
-        }) {
-            refusal = .nameInUse
         } else {
-            self.report(.accepted(by: member.host), to: dialer)
-            return true
+            switch self.admit(dialer, at: receiver) {
+            case .accepted:
+                self.report(.accepted(by: member.host), to: dialer)
+                return true
+            case .inUse: refusal = .nameInUse
+            case .cloned: refusal = .nameInUse
+            }
         }
         self.statistics.refusedHandshakes += 1
         self.log(dialer, "net", "is refused by \(member.host): \(refusal)")

@@ -10,8 +10,9 @@ extension Simulation {
     /// A host that has replaced another has its own address.
     mutating func send(_ envelope: Envelope, from: Int, to name: HostName) {
         guard self.connections == nil else {
-            if let to = self.connect(from, to: name) { self.send(envelope, from, to, name) }
-            return
+            guard let to = self.connect(from, to: name) else { return }
+            self.recordFrame(from: from, to: to)
+            return self.send(envelope, from, to, name)
         }
         var receivers = self.indices(of: name)
         let addressed = receivers.filter {

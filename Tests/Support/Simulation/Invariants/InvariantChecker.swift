@@ -105,7 +105,11 @@ struct InvariantChecker: Sendable {
     mutating func fail(_ rule: Violation.Rule, _ text: String) {
         guard self.violation == nil,
             !self.hasSecondSide
-                || [.secondSideIsReported, .newestCopyIsKept, .rollbackIsDetected].contains(rule)
+                || [
+                    .secondSideIsReported, .newestCopyIsKept, .rollbackIsDetected,
+                    .restoreStartsNothing, .refusedHostStaysStopped, .cloneIsProven,
+                    .restartDoesNotWait,
+                ].contains(rule)
         else { return }
         self.violation = Violation(rule, at: self.now, text)
     }

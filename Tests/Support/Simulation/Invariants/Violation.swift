@@ -146,10 +146,16 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         case newestCopyIsKept = "I79"
         /// A member that has seen the lost commits of a voter detects its rollback, however late it returns.
         case rollbackIsDetected = "I80"
-        /// A restored cluster launches nothing before its release.
+        /// A restored cluster launches nothing before its release, and then continues above the old one.
         case restoreStartsNothing = "I81"
         /// `leave` and `remove` end, and a host that has left has no process and no data that the cluster needs.
         case departureIsComplete = "I82"
+        /// A host that a member has refused stays stopped until that member accepts it.
+        case refusedHostStaysStopped = "I83"
+        /// No clone is reported while each data directory is on one machine.
+        case cloneIsProven = "I84"
+        /// An agent whose guard has the session waits for no absent member.
+        case restartDoesNotWait = "I85"
         /// A view allocates each sequence number once, and none that a member knows to be in use.
         case allocatedOnce = "N3"
         /// A returned sequence number is durable on all members of the view.
