@@ -68,8 +68,14 @@ extension RecordSamples {
     }
 
     func provenRemoval() -> [EncodedSample] {
-        let proof = ProvenRemoval(cluster: self.identifier, member: self.host, isByRecovery: true)
-        return [EncodedSample("proven-removal", proof, proof.bytes, ProvenRemoval.init(bytes:))]
+        let samples: [(String, [HostName: StoredRefusals.Reason])] = [
+            ("proven-removal", [self.host: .lost]), ("clone", [self.host: .cloned]),
+        ]
+        return samples.compactMap { name, reasons in
+            StoredRefusals(cluster: self.identifier, reasons).map {
+                EncodedSample(name, $0, $0.bytes, StoredRefusals.init(bytes:))
+            }
+        }
     }
 
     func runHistories() throws -> [EncodedSample] {

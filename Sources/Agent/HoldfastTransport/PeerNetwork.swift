@@ -51,7 +51,7 @@ package final class PeerNetwork {
 
     private let incarnation: UInt64
     private let directoryID: Identifier128
-    private let silenceTimeout: TimeAmount
+    private let silenceTimeout: Duration
     let security: PeerTLSContext
     private let listenAddress: PeerAddress
     /// This host's address in the member list, which may be out of date.
@@ -73,10 +73,8 @@ package final class PeerNetwork {
         /// The peer's entry in the latest member list.
         var info: PeerInfo
         var inbound: (any Channel)?
-        /// The incarnation of the agent process that opened `inbound`.
-        var incarnation: UInt64?
-        /// The time at which the last frame was received from the peer.
-        var lastReceived = NIODeadline.uptimeNanoseconds(0)
+        /// The agent process that has opened `inbound`.
+        var claim = PeerNameClaim()
         /// The address through which the peer's inbound connection reached this host.
         var inboundRoute: PeerConnectionState.Inbound?
         /// Whether the newest connection was opened while no connection existed in the other
@@ -121,7 +119,7 @@ package final class PeerNetwork {
         self.localHost = localHost
         self.incarnation = incarnation
         self.directoryID = directoryID
-        self.silenceTimeout = TimeAmount(silenceTimeout)
+        self.silenceTimeout = silenceTimeout
         self.security = security
         self.listenAddress = listenAddress
         self.listeners = listeners
@@ -354,6 +352,8 @@ extension PeerNetwork {
         return true
     }
 
+    private static var nanoseconds: Int64 { Int64(NIODeadline.now().uptimeNanoseconds) }
+
     private func removeFromAwaitingHello(_ channel: any Channel) {
         self.awaitingHello.remove(channel)
     }
@@ -368,10 +368,7 @@ extension PeerNetwork {
     /// The channel replaces an earlier connection from the same process, which must have lost that
     /// connection.
     ///
-    /// If two processes use the same host name, the first one keeps it for as long as it sends
-    /// frames (S12). A timeout is needed because the kernel does not close the connection of a dead
-    /// process while it has undelivered data. Without the timeout, an agent that restarts after a
-    /// partition would be rejected for seconds.
+    /// If two processes use the same host name, `PeerNameClaim` decides (S12).
     ///
     /// - Parameters:
     ///   - hello: The hello that was received.
@@ -386,15 +383,19 @@ extension PeerNetwork {
             let isRetired = self.delegate?.hasRetired(hello.directoryID, of: hello.sender) == true
             return isRetired ? .removed : .unknownSender
         }
-        guard key.authenticates(peer.info.key), !hello.isProbe else { return .wrongKey }
-        guard
-            peer.inbound == nil || peer.incarnation == hello.incarnation
-                || peer.lastReceived + self.silenceTimeout <= .now()
-        else { return .nameTaken }
+        let (process, silence, now) = (hello.incarnation, self.silenceTimeout, Self.nanoseconds)
+        guard key.authenticates(peer.info.key), !hello.isProbe else {
+            // M20: a copy from before a change of the key must stop too.
+            return peer.claim.isHeld(against: process, silence: silence, atNanoseconds: now)
+                ? .nameTaken : .wrongKey
+        }
+        switch peer.claim.admit(process, silence: silence, atNanoseconds: now) {
+        case .accepted: break
+        case .inUse: return .nameTaken
+        case .cloned: return .cloned
+        }
         let previous = peer.inbound
-        peer.incarnation = hello.incarnation
         peer.inbound = channel
-        peer.lastReceived = .now()
         peer.inboundRoute = PeerConnectionState.Inbound(
             local: channel.localAddress.flatMap(PeerAddress.init(socket:)),
             fallback: hello.fallback)
@@ -442,7 +443,7 @@ extension PeerNetwork {
 
     func handleFrame(_ frame: [UInt8], from host: HostName) {
         let peer = self.peers[host]
-        peer?.lastReceived = .now()
+        peer?.claim.didReceiveFrame(atNanoseconds: Self.nanoseconds)
         peer?.link.didReceiveFrame()
         self.delegate?.didReceive(frame, from: host)
     }
@@ -452,6 +453,7 @@ extension PeerNetwork {
         self.pendingRequests[ObjectIdentifier(channel)] = nil
         guard let host, let peer = self.peers[host], peer.inbound === channel else { return }
         (peer.inbound, peer.inboundRoute, peer.isOneWay) = (nil, nil, false)
+        peer.claim.didClose()
         peer.link.setGuessedAddress(nil)
         self.reportRoute(of: host)
     }

@@ -27,7 +27,7 @@ package protocol PeerNetworkDelegate: AnyObject {
     func helloWasRejected(_ status: PeerHelloStatus, by host: HostName, cluster: [UInt8]?)
     /// Called when this host rejects a hello that describes its sender's cluster.
     ///
-    /// Only with `nameTaken` is the sender authenticated.
+    /// Only with `cloned` is the sender authenticated.
     ///
     /// - Returns: The description of this host's cluster for the reply, if the sender may have it.
     func didRejectHello(_ status: PeerHelloStatus, of host: HostName, cluster: [UInt8]) -> [UInt8]?

@@ -54,8 +54,6 @@ package struct Node: ~Copyable, Sendable {
         case readUnlearned
         case reconcileAll
         case watermarkRetry
-        /// Checks whether the members still refuse this host as a clone.
-        case exclusionCheck
         case entryExpiry(EntryID)
         case livenessCheck
         case keyScanRetry(UInt64)
@@ -123,7 +121,7 @@ package struct Node: ~Copyable, Sendable {
     /// The requests of `leave` and `remove` that wait for a condition.
     var departureWaits: [(id: RequestID, request: DepartureRequest)] = []
     /// Whether a member proves that this host was removed or cloned, so that it neither votes nor runs jobs (M20).
-    var isExcluded = false
+    var exclusion: StoredRefusals.Reason?
 
     // The voter's state.
     var acceptor: Acceptor
@@ -229,9 +227,8 @@ package struct Node: ~Copyable, Sendable {
             settings: settings, restoring: durable, engine: self.membership.configuration?.engine)
         self.storedVMGeneration = durable.vmGeneration
         // mutant m20RemovalIsPersisted: false
-        if let removal = durable.removal, removal.cluster == self.membership.configuration?.cluster
-        {
-            self.refusals.restore(removal)
+        if let stored = durable.refusals, stored.cluster == self.membership.configuration?.cluster {
+            self.refusals.restore(stored)
         }
         // mutant m4CloneIsRemembered: false
         if durable.isCloned {
@@ -271,7 +268,7 @@ package struct Node: ~Copyable, Sendable {
         self.storedVMGeneration = other.storedVMGeneration
         self.refusals = other.refusals
         self.departureWaits = other.departureWaits
-        self.isExcluded = other.isExcluded
+        self.exclusion = other.exclusion
         self.acceptor = other.acceptor
         self.sessionVoter = other.sessionVoter
         self.ttlTracker = other.ttlTracker
@@ -465,7 +462,6 @@ package struct Node: ~Copyable, Sendable {
         case .readUnlearned: self.readUnlearned()
         case .reconcileAll: self.reconcileAll()
         case .watermarkRetry: self.retryWatermarkRequests()
-        case .exclusionCheck: self.updateExclusion()
         case .entryExpiry(let entry): self.deleteIfBindingEnded(entry)
         case .livenessCheck: self.checkLiveness()
         case .keyScanRetry(let id):

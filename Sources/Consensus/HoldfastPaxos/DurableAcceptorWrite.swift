@@ -30,8 +30,8 @@ package enum DurableAcceptorWrite: Hashable, Sendable {
     case nonVotingWrites(PreVotingCommitRange)
     /// Replaces the members that have yet to check this disk (D4).
     case uncheckedPeers(UncheckedPeers)
-    /// Replaces or deletes the proof that this data directory was removed (M20).
-    case removal(ProvenRemoval?)
+    /// Replaces or deletes the refusals that keep this host stopped (M20).
+    case refusals(StoredRefusals?)
     /// Records the boot and VM generation of the machine whose agent has opened this data directory
     /// (M4).
     case vmGeneration(VMGeneration)
@@ -84,7 +84,7 @@ package struct DurableAcceptorState: Hashable, Sendable {
     package var amnesia: Amnesia?
     package var nonVotingWrites: PreVotingCommitRange?
     package var uncheckedPeers: UncheckedPeers?
-    package var removal: ProvenRemoval?
+    package var refusals: StoredRefusals?
     package var vmGeneration: VMGeneration?
     package var isCloned = false
     package var storeWatermark: StoreWatermark?
@@ -133,7 +133,7 @@ package struct DurableAcceptorState: Hashable, Sendable {
             self.peerWatermarks[acceptor] = max(self.peerWatermarks[acceptor] ?? 0, commitNumber)
         case .amnesia(let amnesia): self.amnesia = amnesia
         case .nonVotingWrites(let nonVoting): self.nonVotingWrites = nonVoting
-        case .removal(let removal): self.removal = removal
+        case .refusals(let refusals): self.refusals = refusals
         case .uncheckedPeers(let peers): self.uncheckedPeers = peers
         case .vmGeneration(let generation): self.vmGeneration = generation
         case .cloned: self.isCloned = true

@@ -147,7 +147,7 @@ package final class AcceptorStore {
             guard !self.isAdopting else { return state }
             state.amnesia = metadata.amnesia
             state.nonVotingWrites = metadata.nonVotingWrites
-            state.removal = metadata.removal
+            state.refusals = metadata.refusals
             state.uncheckedPeers = metadata.uncheckedPeers
             state.vmGeneration = metadata.vmGeneration
             state.isCloned = metadata.isCopy
@@ -219,8 +219,8 @@ package final class AcceptorStore {
                     try MetadataTable.save(.amnesia, amnesia.bytes, with: self.saveMetadata)
                 case .nonVotingWrites(let unvoted):
                     try MetadataTable.save(.unvoted, unvoted.bytes, with: self.saveMetadata)
-                case .removal(let removal):
-                    try MetadataTable.save(.removal, removal?.bytes ?? [], with: self.saveMetadata)
+                case .refusals(let refusals):
+                    try MetadataTable.save(.removal, refusals?.bytes ?? [], with: self.saveMetadata)
                 case .uncheckedPeers(let peers):
                     try MetadataTable.save(.unchecked, peers.bytes, with: self.saveMetadata)
                 case .vmGeneration(let machine):

@@ -265,6 +265,23 @@ extension TransportTests {
             try await a.stop()
         }
 
+        @Test("M20: A clone is reported only after the first process has outlived its refusal")
+        func provenClone() async throws {
+            let a = try await PeerTestHost("a", port: 0, silence: .seconds(1), peers: [("b", 1)])
+            let first = try TLSSocket(to: a.port, as: "b")
+            first.send(PeerWireBytes.hello("b", to: "a", incarnation: 1))
+            #expect(first.read(PeerWireBytes.helloReplySize) == PeerWireBytes.helloReply(0))
+            try await eventually("the proof") {
+                first.send(PeerWireBytes.frame([1]))
+                let second = try TLSSocket(to: a.port, as: "b")
+                second.send(PeerWireBytes.hello("b", to: "a", incarnation: 2))
+                _ = second.read(PeerWireBytes.helloReplySize)
+                return a.recorder.rejections.contains(.helloRejected(.cloned))
+            }
+            #expect(a.recorder.rejections.first == .helloRejected(.nameTaken))
+            try await a.stop()
+        }
+
         @Test(
             "A restarted host is accepted although its previous connection is still open")
         func restartedHost() async throws {

@@ -22,7 +22,7 @@ struct TransportEncodingTests {
         refusal.cluster = [8]
         let replies = [
             PeerHelloReply(.accepted, key: Identifier128(high: 4, low: 5)),
-            PeerHelloReply(.accepted), PeerHelloReply(.removed),
+            PeerHelloReply(.accepted), PeerHelloReply(.removed), PeerHelloReply(.cloned),
         ]
         func extended(_ bytes: [UInt8]) -> [UInt8] {
             ChecksumTrailer.append(to: bytes.dropLast(4) + LaterFields.ignorable)

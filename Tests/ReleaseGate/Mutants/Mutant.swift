@@ -619,9 +619,15 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case d4UncheckedPeersArePersisted
     /// A host that is out of date refuses a newer data directory as removed.
     case m20UnknownIsNotRemoved
-    /// A host continues although a member proves that it was removed or cloned.
+    /// A host continues although a member has refused it.
     case m20RefusedHostStops
-    /// A host forgets the proof of its removal when its agent restarts.
+    /// A host continues unless its refuser has proof of a clone.
+    case m20UnprovenRefusalStops
+    /// Every refusal of a name is reported as a clone.
+    case m20CloneNeedsProof
+    /// A refusal outlasts the removal of its member, and a recovery.
+    case m20RefuserCanBeRemoved
+    /// A host forgets its refusals when its agent restarts.
     case m20RemovalIsPersisted
     /// A host that a second cluster refuses does not report it.
     case m21DialerReports

@@ -114,11 +114,18 @@ extension MutationTest {
         Self.randomized(.partitions, .c2RecordsAreScanned, violates: [.liveness]),
         Self.randomized(.twins, .d4NonVotersAreAsked, violates: [.rollbackIsDetected]),
         Self.randomized(.twins, .d4LatePeerChecksDisk, violates: [.rollbackIsDetected]),
-        Self.randomized(.twins, .m20RemovalIsPersisted, violates: [.secondSideIsReported]),
+        Self.randomized(
+            .twins, .m20RemovalIsPersisted,
+            violates: [.secondSideIsReported, .refusedHostStaysStopped]),
         Self.randomized(.twins, .d4UncheckedPeersArePersisted, violates: [.rollbackIsDetected]),
         Self.randomized(
             .twins, .m20UnknownIsNotRemoved, violates: [.newestCopyIsKept, .secondSideIsReported]),
-        Self.randomized(.twins, .m20RefusedHostStops, violates: [.secondSideIsReported]),
+        Self.randomized(
+            .twins, .m20RefusedHostStops,
+            violates: [.secondSideIsReported, .refusedHostStaysStopped]),
+        Self.randomized(.twins, .m20UnprovenRefusalStops, violates: [.refusedHostStaysStopped]),
+        Self.randomized(.twins, .m20CloneNeedsProof, violates: [.cloneIsProven]),
+        Self.randomized(.twins, .m20RefuserCanBeRemoved, violates: [.secondSideIsReported]),
         Self.randomized(.twins, .m21DialerReports, violates: [.secondSideIsReported]),
         Self.randomized(.twins, .m21RefuserReports, violates: [.secondSideIsReported]),
         Self.randomized(.recovery, .r13RestoreStartsNothing, violates: [.restoreStartsNothing]),

@@ -286,6 +286,7 @@ package final class APILoopNodeClient {
         diagnosis.rolledBackHosts = health.amnesicHosts
         diagnosis.foreignHosts = health.foreignHosts
         diagnosis.separateHosts = health.separateHosts
+        diagnosis.refusingHosts = health.refusingHosts
         diagnosis.hostsSeeingClone = health.hostsSeeingClone
         diagnosis.clonedHosts = health.clonedHosts
         diagnosis.isOnHold = health.isOnHold

@@ -118,6 +118,7 @@ package final class PeerEventHandler: PeerNetworkDelegate {
         switch status {
         case .removed: .removed
         case .nameTaken: .nameInUse
+        case .cloned: .cloned
         case .unknownSender, .unexpectedKey: .unknown
         case .accepted, .wrongVersion, .wrongReceiver, .wrongKey, .connectedToSelf: nil
         }

@@ -73,7 +73,9 @@ package struct HostDiagnosis {
     package var foreignHosts: [HostName] = []
     /// Hosts that say that they run another cluster of this name (M21).
     package var separateHosts: [HostName] = []
-    /// The members that are connected to a copy of this host (M20).
+    /// The members that have refused this host's name, and have not accepted it since (M20).
+    package var refusingHosts: [HostName] = []
+    /// Those of them that have proof of a copy.
     package var hostsSeeingClone: [HostName] = []
     /// Other hosts of which two copies run.
     package var clonedHosts: [HostName] = []
@@ -272,9 +274,9 @@ package struct HostDiagnosis {
             + "The original then continues by itself."
         guard self.hostsSeeingClone.isEmpty else {
             return (
-                "this host neither votes nor runs jobs, because another machine is connected to "
-                    + "\(Self.list(self.hostsSeeingClone)) as \(self.host), with a copy of its data directory",
-                hint
+                "this host neither votes nor runs jobs, because \(Self.list(self.hostsSeeingClone)) saw "
+                    + "another machine run as \(self.host), with a copy of its data directory",
+                hint + " " + self.wayOutOfRefusal
             )
         }
         guard !self.clonedHosts.isEmpty else { return nil }
@@ -282,6 +284,25 @@ package struct HostDiagnosis {
             "two machines run as \(Self.list(self.clonedHosts)), with copies of one data directory",
             hint
         )
+    }
+
+    /// The advice for a host whose refusers are down (M20).
+    private var wayOutOfRefusal: String {
+        let (refusers, names) = (self.refusingHosts, Self.list(self.refusingHosts))
+        let others = self.status.peers.map(\.host).filter {
+            $0 != self.host && !refusers.contains($0)
+        }
+        let othersHaveQuorum =
+            self.status.store == nil
+            ? self.voters.count(where: others.contains) > self.voters.count / 2 : !others.isEmpty
+        let removals = refusers.map { "'holdfast remove \(shell: $0)'" }.joined(separator: " and ")
+        let step =
+            othersHaveQuorum
+            ? "\(removals) on another host"
+            : "\(QuorumLossAdvice.command(without: refusers, self.status)) here"
+        return
+            "This host stays stopped until it is accepted by \(names), which must be up. Only if "
+            + "that will never happen, and no other machine runs as \(self.host), run \(step)."
     }
 
     private static let rejoinHint =
@@ -366,6 +387,13 @@ package struct HostDiagnosis {
             !self.isRemoved, !self.status.isDiskStalled, self.refusedKey == nil,
             self.hostsSeeingClone.isEmpty
         else { return nil }
+        guard self.refusingHosts.isEmpty else {
+            return (
+                "no quorum: this host was refused by \(Self.list(self.refusingHosts)), because an "
+                    + "earlier connection had its name",
+                "after a reset, wait a few seconds. " + self.wayOutOfRefusal
+            )
+        }
         if configuration.origin != nil, configuration.previousVoters.isEmpty,
             self.voters == [self.host], self.status.store?.problem == nil
         {

@@ -161,6 +161,9 @@ struct PeerHelloReply: Equatable {
             },
             get: { $0.key }, set: { $0.key = $1 }),
         .init(129, PeerHello.clusterCodec, get: { $0.cluster }, set: { $0.cluster = $1 }),
+        .init(
+            130, .bool, default: false, get: { $0.status == .cloned },
+            set: { if $1, $0.status == .nameTaken { $0.status = .cloned } }),
     ]
 
     init(_ status: PeerHelloStatus, key: Identifier128? = nil) {
@@ -172,7 +175,7 @@ struct PeerHelloReply: Equatable {
         var out = ByteWriter(reserving: 32)
         for byte in PeerHello.magic { out.write(byte) }
         out.write(PeerHello.version)
-        out.write(self.status.rawValue)
+        out.write((self.status == .cloned ? .nameTaken : self.status).rawValue)
         out.write(trailing: Self.trailingFields, of: self)
         return ChecksumTrailer.append(to: out.bytes)
     }
@@ -185,7 +188,7 @@ struct PeerHelloReply: Equatable {
             return
         }
         guard let content = ChecksumTrailer.verify(bytes), content.count >= 11,
-            let status = PeerHelloStatus(rawValue: content[10])
+            let status = PeerHelloStatus(rawValue: content[10]), status != .cloned
         else { return nil }
         var rest = ByteReader(content.dropFirst(11))
         guard let reply = try? rest.read(trailing: Self.trailingFields, into: Self(status)),

@@ -8,7 +8,7 @@ package enum PeerHelloStatus: UInt8, Hashable, Sendable, CaseIterable, CustomStr
     case wrongReceiver = 2
     /// The receiver knows nothing of the sender's data directory.
     case unknownSender = 3
-    /// Another running process is already connected under the sender's host name (S12).
+    /// Another process is still connected under the sender's host name (S12).
     case nameTaken = 4
     /// The sender's data directory was removed from the cluster or replaced.
     case removed = 5
@@ -22,6 +22,10 @@ package enum PeerHelloStatus: UInt8, Hashable, Sendable, CaseIterable, CustomStr
     ///
     /// Never sent over the network.
     case connectedToSelf = 8
+    /// As `nameTaken`, and that process is known to run beside the sender (M20).
+    ///
+    /// It is sent as `nameTaken` with a trailing field.
+    case cloned = 9
 
     package var description: String {
         switch self {
@@ -29,7 +33,8 @@ package enum PeerHelloStatus: UInt8, Hashable, Sendable, CaseIterable, CustomStr
         case .wrongVersion: "the peer protocol versions differ"
         case .wrongReceiver: "the connection was meant for a different host"
         case .unknownSender: "the connecting host is not a known member"
-        case .nameTaken: "two running hosts have the same name"
+        case .nameTaken: "an earlier connection still has the host's name"
+        case .cloned: "two running hosts have the same name"
         case .wrongKey: "the connecting host's key does not match the recorded key"
         case .unexpectedKey: "the host at that address has an unexpected key"
         case .connectedToSelf: "the address points to this host"

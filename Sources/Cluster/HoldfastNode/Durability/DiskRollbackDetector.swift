@@ -157,8 +157,8 @@ struct DiskRollbackDetector: Sendable {
         let configuration: ClusterConfiguration
         /// The members that do not vote, but may have seen the latest commits of this voter.
         let nonVoters: [HostName]
-        /// Whether a peer is connected to another process with this data directory (S12).
-        let isNameInUse: Bool
+        /// Whether a member has refused this host, and so cannot check its disk (M20).
+        let isRefused: Bool
     }
 
     /// Starts asking the other members for their watermarks of the local disk, once the
@@ -255,7 +255,7 @@ struct DiskRollbackDetector: Sendable {
 
     private mutating func startVotingIfVerified(_ context: Context, _ outbox: inout Outbox) -> Bool
     {
-        guard case .verifying(let query) = self.readiness, !context.isNameInUse else {
+        guard case .verifying(let query) = self.readiness, !context.isRefused else {
             return false
         }
         let voters = context.configuration.voters

@@ -30,6 +30,8 @@ struct ExternalStore: Sendable {
         /// Whether this host was the last voter, and its disk has every change up to its stored watermark.
         let hasLatestRows: Bool
         let isMember: Bool
+        /// Whether a member has refused this host's name, so that a copy may be the voter (M20).
+        let isRefused: Bool
         let isDiskStalled: Bool
         /// Whether the stall has lasted so long that this host no longer renews its lease (S11).
         let hasDiskFailed: Bool
@@ -654,7 +656,7 @@ struct ExternalStore: Sendable {
 
 extension ExternalStore.Context {
     var mayTakeOver: Bool {
-        !self.isDiskStalled && !self.isCollecting
+        !self.isDiskStalled && !self.isCollecting && !self.isRefused
             && self.newestVersion == self.configuration.version
     }
 

@@ -19,6 +19,7 @@ extension Node {
             hasLatestRows: self.hasLatestRows,
             isMember: self.isMember(self.localVoter) && self.admissions.removedAt == nil
                 && !self.isExcluded,
+            isRefused: self.exclusion?.isRemoval == false,
             isDiskStalled: self.session.isDiskStalled,
             hasDiskFailed: self.session.hasDiskFailed(at: self.outbox.now.clocks)
                 && (!self.session.hasStrandedWork || self.hasOpenStandby),
@@ -355,9 +356,16 @@ extension Node {
     ///
     /// A voter that waits to repair the store has them all (V13).
     var canSalvageStore: Bool {
-        !self.externalStore.hasTakenOver
-            && [.restored, .notStandby, .mismatched, .incomplete].contains(
-                self.externalStore.health(at: self.now.clocks)?.problem)
+        guard let health = self.externalStore.health(at: self.now.clocks) else { return false }
+        guard let problem = health.problem else { return self.isRefusedWithoutVoter }
+        return !self.externalStore.hasTakenOver
+            && [.restored, .notStandby, .mismatched, .incomplete].contains(problem)
+    }
+
+    /// Whether no other host votes, and a refusal keeps this one from doing so (M20).
+    private var isRefusedWithoutVoter: Bool {
+        self.exclusion?.isRemoval == false
+            && self.soleVoter.map { $0 == self.settings.host || self.isSilent($0) } == true
     }
 
     /// Adds the rows of the store to a recovery.
@@ -396,7 +404,7 @@ extension Node {
         switch health.problem {
         case .restored, .empty, .notStandby, .mismatched, .incomplete:
             return self.quorum.isAvailable ? .storeIsIntact(configuration.engine) : nil
-        case nil: return .storeIsIntact(configuration.engine)
+        case nil: return self.isRefusedWithoutVoter ? nil : .storeIsIntact(configuration.engine)
         case let problem?: return .store(configuration.engine, problem)
         }
     }

@@ -230,6 +230,7 @@ extension Node {
         // Without a session, this host sends no heartbeats that would update the quorum state.
         if self.localSessionID == nil { self.updateQuorumState() }
         self.surveySurvivors()
+        self.dialRefusers()
         self.probeUnlessHeartbeating()
         self.replaceSourceIfDown()
         self.recordInterruptionIfAny()

@@ -5,8 +5,10 @@ package enum HandshakeEvent: Equatable, Sendable {
     package enum Refusal: Equatable, Sendable {
         /// The dialer's data directory was removed or replaced.
         case removed
-        /// Another process is connected with the dialer's data directory (S12).
+        /// Another process is connected with the dialer's data directory, but may be dead (S12).
         case nameInUse
+        /// That process is known to run beside the dialer.
+        case cloned
         /// One of the two does not know the other's data directory.
         case unknown
     }
@@ -18,7 +20,7 @@ package enum HandshakeEvent: Equatable, Sendable {
     case refused(Refusal, by: HostName, ClusterSummary?)
     /// This host has refused an agent that has claimed this name, and has described its cluster.
     ///
-    /// Only with `nameInUse` is that agent authenticated.
+    /// Only with `cloned` is that agent authenticated.
     case refusedDialer(Refusal, HostName, ClusterSummary)
 }
 

@@ -2,25 +2,17 @@ import HoldfastCore
 import HoldfastPaxos
 import HoldfastSessions
 
-/// The evidence from refused handshakes that this host is no member, or that a second cluster runs (M20, M21).
+/// The refusals of this host, and the evidence from refused handshakes that a second cluster runs (M20, M21).
 ///
-/// A refused host dials again twice a second, so evidence that is not repeated has passed.
+/// A refusal of this host lasts until its member accepts it. The evidence about other hosts stops nothing.
+/// It passes unless it is repeated, because a refused host dials again twice a second.
 struct HandshakeRefusals: Sendable {
     enum Evidence: Hashable, Sendable {
-        /// The host refuses this one, because a copy of this one is connected.
-        case ownClone
         /// Two processes use the host's data directory.
         case clone
         /// The host runs with a data directory that was removed.
         case retiredHost
         case secondCluster
-    }
-
-    struct Removal: Sendable {
-        /// Whether the member has the removal on record, which an earlier release does not tell.
-        let isProven: Bool
-        /// Whether the member is in a recovered cluster, which may lack this host's writes.
-        let isByRecovery: Bool
     }
 
     private struct Subject: Hashable, Sendable {
@@ -33,24 +25,50 @@ struct HandshakeRefusals: Sendable {
 
     /// The first and the latest of the refusals that have followed each other without a gap.
     private var streaks: [Subject: (since: ClockReading, latest: ClockReading)] = [:]
-    /// The members that refuse this host as removed, until each accepts it.
-    private(set) var removals: [HostName: Removal] = [:]
-    /// The proof that the data directory has.
-    var stored: ProvenRemoval?
+    /// The members that have refused this host, until each accepts it.
+    private(set) var reasons: [HostName: StoredRefusals.Reason] = [:]
+    /// The refusals that the data directory has.
+    private var stored: StoredRefusals?
     /// The heartbeat interval, in which the other durations are measured.
     private var interval = Duration.seconds(1)
 
     /// The time without a refusal after which evidence has passed.
-    var gap: Duration { max(.seconds(3), self.interval * 3) }
+    private var gap: Duration { max(.seconds(3), self.interval * 3) }
 
-    mutating func recordRemoval(_ removal: Removal, by host: HostName) {
-        self.removals[host] = removal
+    // MARK: The refusals of this host
+
+    mutating func restore(_ stored: StoredRefusals) {
+        (self.stored, self.reasons) = (stored, stored.reasons)
     }
 
-    mutating func restore(_ removal: ProvenRemoval) {
-        self.stored = removal
-        self.removals[removal.member] = Removal(isProven: true, isByRecovery: removal.isByRecovery)
+    mutating func recordRefusal(_ reason: StoredRefusals.Reason, by host: HostName) {
+        guard self.reasons[host] != nil || self.reasons.count < StoredRefusals.memberLimit else {
+            return
+        }
+        self.reasons[host] = max(reason, self.reasons[host] ?? reason)
     }
+
+    mutating func recordAcceptance(by host: HostName) { self.reasons[host] = nil }
+
+    func members(where predicate: (StoredRefusals.Reason) -> Bool) -> [HostName] {
+        self.reasons.filter { predicate($0.value) }.keys.sorted()
+    }
+
+    /// Drops the refusals that an operator has voided, and returns the write that is due.
+    ///
+    /// A recovery voids all of them. The removal of a member voids its word that the name is in use.
+    mutating func update(in cluster: ClusterID, isMember: (HostName) -> Bool)
+        -> DurableAcceptorWrite?
+    {
+        let isRecovered = self.stored.map { $0.cluster != cluster } ?? false
+        // mutant m20RefuserCanBeRemoved: self.reasons
+        let valid = self.reasons.filter { !isRecovered && ($1.isRemoval || isMember($0)) }
+        self.reasons = valid
+        let next = StoredRefusals(cluster: cluster, self.reasons)
+        return exchange(&self.stored, with: next) == next ? nil : .refusals(next)
+    }
+
+    // MARK: The evidence about other hosts
 
     mutating func record(
         _ evidence: Evidence, of host: HostName, _ lease: LeaseSettings, at now: ClockReading
@@ -66,32 +84,13 @@ struct HandshakeRefusals: Sendable {
         self.streaks[subject] = (since ?? now, now)
     }
 
-    mutating func recordAcceptance(by host: HostName) {
-        // An unproven removal may be the error of a host that is out of date.
-        self.removals = self.removals.filter { $0 != host && $1.isProven }
-        self.streaks[Subject(evidence: .ownClone, host: host)] = nil
-    }
-
     /// Returns the hosts whose evidence is recent, and has lasted for too long to have a harmless cause.
     func hosts(with evidence: Evidence, at now: ClockReading) -> [HostName] {
-        let minimum: Duration =
-            switch evidence {
-            // The connection of a dead agent keeps its name for three intervals (S12).
-            case .ownClone, .clone: self.interval * 3 + .milliseconds(100)
-            // A member refuses a new host until it has learned of the admission.
-            case .secondCluster: self.interval * 3
-            case .retiredHost: .zero
-            }
+        // A member refuses a new host until it has learned of the admission.
+        let minimum = evidence == .secondCluster ? self.interval * 3 : .zero
         return self.streaks.filter { subject, streak in
             subject.evidence == evidence && now.voterElapsed(since: streak.latest) < self.gap
                 && streak.latest.voterElapsed(since: streak.since) >= minimum
         }.keys.map(\.host).sorted()
-    }
-
-    /// Returns whether a member has recently refused this host's name, if only once.
-    func isNameInUse(at now: ClockReading) -> Bool {
-        self.streaks.contains {
-            $0.evidence == .ownClone && now.voterElapsed(since: $1.latest) < self.gap
-        }
     }
 }

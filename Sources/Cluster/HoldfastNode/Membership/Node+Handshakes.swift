@@ -2,8 +2,8 @@ package import HoldfastCore
 import HoldfastPaxos
 import HoldfastRecords
 
-/// Stops this host while a member proves that it must not run, and collects the evidence of a second
-/// cluster (M20, M21).
+/// Stops this host until each member that has refused it accepts it, and collects the evidence of a
+/// second cluster (M20, M21).
 extension Node {
     /// The description of this host's cluster for a hello, or `nil` if it is in none.
     package var clusterSummary: ClusterSummary? {
@@ -47,11 +47,12 @@ extension Node {
                 if remote?.isServing == true, local.isServing { record(.secondCluster, host) }
                 break
             }
-            self.refusals.recordRemoval(
-                .init(
-                    isProven: remote != nil,
-                    isByRecovery: remote.map { $0.cluster != local.cluster } ?? false), by: host)
-        case .refused(.nameInUse, let host, _): record(.ownClone, host)
+            let isRecovered = remote.map { $0.cluster != local.cluster } ?? false
+            self.refusals.recordRefusal(isRecovered ? .lost : .removed, by: host)
+        case .refused(.nameInUse, let host, _):
+            // mutant m20UnprovenRefusalStops: _ = host
+            self.refusals.recordRefusal(.nameInUse, by: host)
+        case .refused(.cloned, let host, _): self.refusals.recordRefusal(.cloned, by: host)
         case .refused(.unknown, let host, let remote):
             // mutant m21DialerReports: false
             if remote?.isSeparate(fromDialer: local) == true { record(.secondCluster, host) }
@@ -60,43 +61,54 @@ extension Node {
             if remote.isServing, local.isServing, remote.cluster != local.cluster {
                 record(.secondCluster, host)
             }
-        case .refusedDialer(.nameInUse, let host, _): record(.clone, host)
+        case .refusedDialer(.nameInUse, _, _): break
+        case .refusedDialer(.cloned, let host, _): record(.clone, host)
         case .refusedDialer(.unknown, let host, let remote):
             // mutant m21RefuserReports: false
             if local.isSeparate(fromDialer: remote) { record(.secondCluster, host) }
         }
-        self.storeRemoval(from: local.cluster)
         self.updateExclusion()
     }
 
-    /// Stores a proof of the removal, because its member may be down when the next agent starts.
-    private mutating func storeRemoval(from cluster: ClusterID) {
-        let proof = self.refusals.removals.filter(\.value.isProven).min { $0.key < $1.key }.map {
-            ProvenRemoval(cluster: cluster, member: $0, isByRecovery: $1.isByRecovery)
-        }
-        // A recovery on this side must not renew the proof of a member that it has declared lost.
-        guard proof?.member != self.refusals.stored?.member else { return }
-        self.refusals.stored = proof
-        self.write([.removal(proof)], number: self.acceptor.nextWrite())
-    }
+    /// Whether this host neither votes nor renews its lease, because a member has refused it.
+    var isExcluded: Bool { self.exclusion != nil }
 
-    /// Stops or resumes the votes, heartbeats and launches of this host.
+    /// Stores the refusals, and stops or resumes the votes, heartbeats and launches of this host.
     mutating func updateExclusion() {
-        let isCloned = !self.refusals.hosts(with: .ownClone, at: self.now.clocks).isEmpty
-        let isRemoved = self.refusals.removals.values.contains(where: \.isProven)
-        if isCloned { self.outbox.setTimer(.exclusionCheck, after: .milliseconds(500)) }
-        // mutant m20RefusedHostStops: false
-        let isExcluded = isCloned || isRemoved && !self.awaitsSuccessor(at: self.now.clocks)
-        guard exchange(&self.isExcluded, with: isExcluded) != isExcluded else { return }
-        guard isExcluded else { return self.didStartVoting() }
+        guard let configuration = self.configuration else { return }
+        let hosts = self.hosts
+        if let write = self.refusals.update(in: configuration.cluster, isMember: hosts.contains) {
+            self.write([write], number: self.acceptor.nextWrite())
+        }
+        let isNeeded = self.awaitsSuccessor(at: self.now.clocks)
+        // mutant m20RefusedHostStops: StoredRefusals.Reason?.none
+        let reason = self.refusals.reasons.values.filter { !$0.isRemoval || !isNeeded }.max()
+        guard exchange(&self.exclusion, with: reason) != reason else { return }
+        guard let reason else {
+            // The member that has refused this host has not checked its disk yet (D4).
+            self.rollbackDetector.restart(in: configuration, &self.outbox)
+            return self.didStartVoting()
+        }
+        self.discardReplies()
+        guard reason != .nameInUse else { return }
         self.outbox.logEvent(
             .warning, host: self.settings.host,
             "this host stops voting and running jobs, because "
-                + (isRemoved ? "it was removed from the cluster" : "a copy of it is running"))
-        self.discardReplies()
+                + (reason.isRemoval ? "it was removed from the cluster" : "a copy of it is running")
+        )
         // The jobs of a clone only freeze at their deadline, because it may be the original.
-        guard isRemoved else { return }
+        guard reason.isRemoval else { return }
         let outputs = self.session.abandon(&self.outbox)
         self.route(outputs)
+    }
+
+    /// Keeps dialing the members that have refused this host, also those that it dials only on demand.
+    mutating func dialRefusers() {
+        guard self.isExcluded, let configuration = self.configuration,
+            let peers = self.standingPeers
+        else { return }
+        for host in self.refusals.members(where: { !$0.isRemoval }) where !peers.contains(host) {
+            self.outbox.send(.configuration(configuration), to: host)
+        }
     }
 }

@@ -55,6 +55,7 @@ extension Node {
         }
         self.write([.members(Member.bytes(of: self.members))], number: self.acceptor.nextWrite())
         self.outbox.add(.membersChanged(self.members))
+        self.updateExclusion()
     }
 
     /// Handles a newly learned host record.

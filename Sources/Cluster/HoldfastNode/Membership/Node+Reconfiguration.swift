@@ -132,6 +132,7 @@ extension Node {
         self.session.reconfigure(with: configuration)
         self.rollbackDetector.restart(in: configuration, &self.outbox)
         self.updateMembers()
+        self.updateExclusion()
         let isVoter = self.isListed(in: configuration.voters + configuration.previousVoters)
         for host in self.hosts where isVoter && host != self.settings.host {
             self.outbox.send(.configuration(configuration), to: host)

@@ -196,6 +196,8 @@ extension Node {
         func intact(_ voters: [ClusterConfiguration.Voter]) -> [HostName] {
             voters.map(\.host).filter {
                 !lost.contains($0) && self.report(of: $0)?.isAmnesic != true
+                    // M20: a recovery is the way out for a voter whose refuser is lost.
+                    && ($0 != self.settings.host || !self.isExcluded)
             }
         }
         let voters = intact(configuration.voters)

@@ -119,7 +119,7 @@ extension Node {
         }
         return DiskRollbackDetector.Context(
             configuration: configuration, nonVoters: nonVoters.map(\.host),
-            isNameInUse: self.refusals.isNameInUse(at: self.now.clocks))
+            isRefused: self.isExcluded)
     }
 
     /// Immediately retries the operations that may have been waiting for the local vote.

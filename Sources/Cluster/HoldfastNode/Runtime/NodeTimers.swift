@@ -61,7 +61,7 @@ extension Node.TimerName {
             .keyScanRetry, .replicaPoll, .replicaUpdate, .dropStaleRows, .copyLoadedRows,
             .evictTombstones,
             .localKeyScanPage, .cacheAudit, .incrementalScan, .repair, .syncRetry, .waitingReaders,
-            .ballotScan, .exclusionCheck, .departure:
+            .ballotScan, .departure:
             false
         }
     }

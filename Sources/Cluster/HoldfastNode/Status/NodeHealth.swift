@@ -17,7 +17,9 @@ package struct NodeHealth: Sendable {
     package var knowsOwnRemoval = false
     /// Whether a recovery has removed this host, which may have writes that the cluster lacks.
     package var wasDeclaredLost = false
-    /// The members that refuse this host, because a copy of it is connected (M20).
+    /// The members that have refused this host's name, and have not accepted it since (M20).
+    package var refusingHosts: [HostName] = []
+    /// Those of them that have proof of a copy.
     package var hostsSeeingClone: [HostName] = []
     /// The other hosts whose data directory two processes use (M21).
     package var clonedHosts: [HostName] = []
@@ -111,7 +113,8 @@ extension Node {
 
     func isRejectedByPeers(at now: ClockReading) -> Bool {
         self.isExcludedByRecovery(at: now)
-            || !self.refusals.removals.isEmpty && !self.awaitsSuccessor(at: now)
+            || self.refusals.reasons.values.contains(where: \.isRemoval)
+                && !self.awaitsSuccessor(at: now)
     }
 
     package func health(_ detail: NodeHealthDetailOptions = .basic, at now: EventTime) -> NodeHealth
@@ -144,8 +147,9 @@ extension Node {
         health.isOnHold = self.currentHold?.isHeld == true
         health.wasDeclaredLost =
             self.configuration?.origin?.lost.contains(self.localVoter) == true
-            || self.refusals.removals.values.contains(where: \.isByRecovery)
-        health.hostsSeeingClone = self.refusals.hosts(with: .ownClone, at: now.clocks)
+            || self.refusals.reasons.values.contains(.lost)
+        health.refusingHosts = self.refusals.members { !$0.isRemoval }
+        health.hostsSeeingClone = self.refusals.members { $0 == .cloned }
         health.clonedHosts = self.refusals.hosts(with: .clone, at: now.clocks)
         health.retiredHosts = self.refusals.hosts(with: .retiredHost, at: now.clocks)
         health.separateHosts = self.refusals.hosts(with: .secondCluster, at: now.clocks)

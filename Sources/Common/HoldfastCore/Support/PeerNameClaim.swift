@@ -36,6 +36,7 @@ package struct PeerNameClaim: Sendable {
         if self.rivals[process] == nil, self.rivals.count >= Self.rivalLimit { self.rivals = [:] }
         let since = self.rivals[process] ?? now
         self.rivals[process] = since
+        // mutant m20CloneNeedsProof: true
         let isProven = self.lastFrameNanoseconds - since >= silence.wholeNanoseconds
         return isProven ? .cloned : .inUse
     }

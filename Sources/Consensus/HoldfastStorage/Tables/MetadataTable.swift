@@ -24,7 +24,7 @@ struct MetadataTable {
     var amnesia: Amnesia?
     var nonVotingWrites: PreVotingCommitRange?
     var uncheckedPeers: UncheckedPeers?
-    var removal: ProvenRemoval?
+    var refusals: StoredRefusals?
     var vmGeneration: VMGeneration?
     var storeWatermark: StoreWatermark?
     var isCopy: Bool
@@ -107,8 +107,8 @@ struct MetadataTable {
             }
             self.nonVotingWrites = nonVotingWrites
         }
-        if case .present(let removal) = Stored<ProvenRemoval>(values[Name.removal.rawValue]) {
-            self.removal = removal
+        if case .present(let refusals) = Stored<StoredRefusals>(values[Name.removal.rawValue]) {
+            self.refusals = refusals
         }
         if case .present(let peers) = Stored<UncheckedPeers>(values[Name.unchecked.rawValue]) {
             self.uncheckedPeers = peers

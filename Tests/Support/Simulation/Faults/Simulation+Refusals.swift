@@ -6,7 +6,8 @@ import HoldfastPaxos
 extension Simulation {
     /// Starts a copy of a running host's disk, and possibly takes its refusers away for a while.
     mutating func cloneDisk() {
-        let original = self.random.below(self.hosts.count)
+        // Only the copy of a sole voter needs no other host.
+        let original = self.random.chance(0.5) ? 0 : self.random.below(self.hosts.count)
         let members = self.others(than: [original])
         let copy = self.addMachine(
             named: self.names[original], SimulatedDisk(holding: self.hosts[original].disk.durable))
@@ -55,7 +56,7 @@ extension Simulation {
             self.perform(.recover(lost: [self.names[refuser]]), on: voter ?? host)
         }
         self.require("the refused host to continue") {
-            $0.health(of: host)?.status.quorum.renewsLeases == true
+            $0.health(of: host)?.openSession != nil
         }
     }
 
@@ -104,7 +105,7 @@ extension Simulation {
 
     private mutating func requireStopped(_ host: Int, for duration: Duration) {
         let isActive = self.run(within: duration) {
-            $0.runsJobs(among: [host]) || $0.health(of: host)?.status.quorum.renewsLeases == true
+            $0.runsJobs(among: [host]) || $0.health(of: host)?.openSession != nil
         }
         guard isActive else { return }
         self.checker.fail(.refusedHostStaysStopped, "a host continues although it was refused")

@@ -151,7 +151,7 @@ extension Simulation {
                 self.report(.accepted(by: member.host), to: dialer)
                 return true
             case .inUse: refusal = .nameInUse
-            case .cloned: refusal = .nameInUse
+            case .cloned: refusal = .cloned
             }
         }
         self.statistics.refusedHandshakes += 1
