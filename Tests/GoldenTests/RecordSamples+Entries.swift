@@ -56,9 +56,11 @@ extension RecordSamples {
     }
 
     func restoreHolds() -> [EncodedSample] {
-        [
+        var bounded = RestoreHold(addresses: [])
+        (bounded.longestLease, bounded.above) = (.seconds(180), 7)
+        return [
             ("held", RestoreHold(addresses: ["10.0.0.1:7411", "b:7411"])),
-            ("released", RestoreHold(addresses: [], releasedAt: self.time(0))),
+            ("released", RestoreHold(addresses: [], endedAt: self.time(0))), ("bounded", bounded),
         ].map { EncodedSample($0, $1, $1.bytes, RestoreHold.init(bytes:)) }
     }
 

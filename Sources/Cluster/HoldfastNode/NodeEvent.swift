@@ -100,8 +100,8 @@ package enum NodeRequest: Equatable, Sendable {
     /// Recovers the cluster without the permanently lost hosts, although no majority is left.
     ///
     /// `above` is the highest fencing token that was ever issued, if the operator specifies one
-    /// (R7).
-    case recover(lost: [HostName], above: Token? = nil)
+    /// (R7). With `ending`, no host is lost, and the recovery releases a restored cluster (R13).
+    case recover(lost: [HostName], above: Token? = nil, ending: RestoreHold? = nil)
     /// Stores one page of a backup on this host, which must not be in a cluster yet.
     ///
     /// The first request has no rows, and discards the remains of any earlier attempt. The last

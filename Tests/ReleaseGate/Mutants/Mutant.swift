@@ -645,8 +645,10 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case m22FailureIsUndone
     /// A restored cluster starts its jobs at once.
     case r13RestoreStartsNothing
-    /// A released cluster catches up on the ticks of its hold.
-    case r13HeldTicksAreUnknown
+    /// A release leaves the other voters of the cluster on hold in office.
+    case r13ReleaseStopsVoters
+    /// A release waits only for the leases of the restored cluster.
+    case r13OldLeasesExpire
     /// A host launches a claimed job even if the job's placement now excludes that host.
     case c6PlacementIsRechecked
 

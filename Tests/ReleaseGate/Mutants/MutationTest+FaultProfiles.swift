@@ -129,7 +129,8 @@ extension MutationTest {
         Self.randomized(.twins, .m21DialerReports, violates: [.secondSideIsReported]),
         Self.randomized(.twins, .m21RefuserReports, violates: [.secondSideIsReported]),
         Self.randomized(.recovery, .r13RestoreStartsNothing, violates: [.restoreStartsNothing]),
-        Self.randomized(.recovery, .r13HeldTicksAreUnknown, violates: [.restoreStartsNothing]),
+        Self.randomized(.recovery, .r13ReleaseStopsVoters, violates: Self.lostWriteInvariants.union([.liveness, .tokensIncrease])),
+        Self.randomized(.twins, .r13OldLeasesExpire, violates: [.restoreStartsNothing]),
         Self.randomized(.entries, .p21ProposalIsSettled, violates: [.unknownOutcomeEnds]),
         Self.randomized(.partitions, .p9LaunchIsClaimedJob, violates: [.launchIsClaimedJob]),
     ]

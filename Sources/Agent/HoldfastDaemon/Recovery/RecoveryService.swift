@@ -35,26 +35,8 @@ final class RecoveryService {
         without hosts: [HostName], above: Token?,
         _ completion: @escaping ReplyHandler<RecoveryPreviewDocument>
     ) {
-        self.checkHold(without: hosts, { completion(.failure($0)) }) { _, _ in
-            var document = RecoveryPreviewDocument(
-                cluster: self.cache.configuration?.name ?? "", lost: [],
-                survivors: self.cache.hosts.map(\.text), wait: self.releaseDelay.inSeconds,
-                clock: Timestamp.format(self.cache.health.at.wall), holds: [])
-            document.isRelease = true
-            completion(.success(document))
-        } recover: {
-            self.previewLoss(of: hosts, above: above, completion)
-        }
-    }
-
-    private func previewLoss(
-        of hosts: [HostName], above: Token?,
-        _ completion: @escaping ReplyHandler<RecoveryPreviewDocument>
-    ) {
-        self.checkLostHosts(hosts) {
-            if let refusal = self.cache.health.refusal {
-                return completion(.failure(self.failure(refusal, Self.recoverFailureSummary)))
-            }
+        self.check(without: hosts, pause: nil, { completion(.failure($0)) }) { hold in
+            let above = [above, hold?.above].compactMap(\.self).max()
             if let register = self.cache.health.recovery?.unreadableRegister {
                 return completion(
                     .failure(
@@ -80,8 +62,9 @@ final class RecoveryService {
             var document = RecoveryPreviewDocument(
                 cluster: self.cache.configuration?.name ?? "", lost: lost,
                 survivors: self.cache.hosts.filter { !hosts.contains($0) }.map(\.text),
-                wait: self.startDelay.inSeconds, clock: Timestamp.format(clock),
+                wait: self.startDelay(ending: hold).inSeconds, clock: Timestamp.format(clock),
                 holds: self.holds)
+            if hold != nil { document.isRelease = true }
             document.source = self.source
             completion(.success(document))
         }
@@ -106,8 +89,9 @@ final class RecoveryService {
     }
 
     /// How long after a recovery the first jobs start.
-    private var startDelay: Duration {
-        (self.cache.configuration?.longestLeaseDuration ?? .zero) + Self.claimDelay
+    private func startDelay(ending hold: RestoreHold?) -> Duration {
+        max(self.cache.configuration?.longestLeaseDuration ?? .zero, hold?.longestLease ?? .zero)
+            + Self.claimDelay
     }
 
     func recover(
@@ -123,48 +107,64 @@ final class RecoveryService {
                         next: "check that this is the right host; nothing was changed",
                         exit: .configuration)))
         }
-        self.checkHold(without: hosts, { completion(.failure($0)) }) {
-            self.release($0, at: $1, completion)
-        } recover: {
-            self.recover(cluster, without: hosts, above: above, completion)
+        self.check(without: hosts, pause: Self.restartTime, { completion(.failure($0)) }) { hold in
+            let staysOnHold = hold == nil && self.cache.health.isOnHold
+            let survivors = self.cache.hosts.filter { !hosts.contains($0) && $0 != self.node.host }
+            let request = NodeRequest.recover(lost: hosts, above: above, ending: hold)
+            self.request(request, Self.recoverFailureSummary) { failure in
+                if let failure { return completion(.failure(failure)) }
+                self.node.refresh(.recovery(hosts)) {
+                    var document = self.context.membership("")
+                    document.holds = self.holds
+                    let delay = self.startDelay(ending: hold)
+                    // Scripts use a released cluster at once.
+                    let waits = hold != nil && delay < Self.maxQuorumWait / 2
+                    self.wait(atMost: waits ? delay * 2 : .zero) {
+                        $0.status.quorum.isAvailable && $0.openSession != nil && waits
+                    } then: { isReady in
+                        let wait = DurationFormat.format(.seconds(Int(delay.inSeconds.rounded(.up))))
+                        let next =
+                            staysOnHold
+                            ? "It stays on hold until you run 'holdfast recover' without --lost"
+                            : "Jobs start \(isReady ? "now" : "in \(wait)")"
+                        let without = hosts.isEmpty ? "" : " without \(Self.list(hosts))"
+                        document.summary =
+                            "\(hold == nil ? "Recovered" : "Released") \(cluster)\(without). \(next)"
+                            + self.advice(afterRecoveryWith: hold == nil ? survivors : [])
+                        completion(.success(document))
+                    }
+                }
+            }
         }
     }
 
-    private func recover(
-        _ cluster: String, without hosts: [HostName], above: Token?,
-        _ completion: @escaping ReplyHandler<MembershipDocument>
+    private func advice(afterRecoveryWith survivors: [HostName]) -> String {
+        var text = ""
+        if !survivors.isEmpty {
+            let verb = survivors.count == 1 ? "rejoins" : "rejoin"
+            text += ". \(Self.list(survivors)) \(verb) automatically"
+        }
+        if self.cache.health.knowsOwnRemoval {
+            text += ". This host was removed earlier and runs no jobs. Add a host with 'holdfast invite'"
+        }
+        return text
+    }
+
+    /// Checks that the hosts which a recovery replaces are gone, and passes on the hold that it ends.
+    private func check(
+        without lost: [HostName], pause: Duration?, _ onFailure: @escaping (APIFailure) -> Void,
+        _ body: @escaping (RestoreHold?) -> Void
     ) {
-        self.checkLostHosts(hosts) {
-            if let refusal = self.cache.health.refusal {
-                return completion(.failure(self.failure(refusal, Self.recoverFailureSummary)))
-            }
-            let wasOnHold = self.cache.health.isOnHold
-            let survivors = self.cache.hosts.filter { !hosts.contains($0) && $0 != self.node.host }
-            self.request(.recover(lost: hosts, above: above), Self.recoverFailureSummary) {
-                failure in
-                if let failure { return completion(.failure(failure)) }
-                self.node.refresh(.recovery(hosts)) {
-                    let wait = DurationFormat.format(
-                        .seconds(Int(self.startDelay.inSeconds.rounded(.up))))
-                    let without = hosts.isEmpty ? "" : " without \(Self.list(hosts))"
-                    var summary =
-                        "Recovered \(cluster)\(without). "
-                        + (wasOnHold
-                            ? "It stays on hold until you run 'holdfast recover' without --lost"
-                            : "Jobs start in \(wait)")
-                    if !survivors.isEmpty {
-                        let verb = survivors.count == 1 ? "rejoins" : "rejoin"
-                        summary += ". \(Self.list(survivors)) \(verb) automatically"
-                    }
-                    if self.cache.health.knowsOwnRemoval {
-                        summary +=
-                            ". This host was removed earlier and runs no jobs. Add a "
-                            + "host with 'holdfast invite'"
-                    }
-                    var document = self.context.membership(summary)
-                    document.holds = self.holds
-                    completion(.success(document))
+        self.findHold(without: lost) { hold in
+            guard let hold else {
+                return self.checkLostHosts(lost) {
+                    guard let refusal = self.cache.health.refusal else { return body(nil) }
+                    onFailure(self.failure(refusal, Self.recoverFailureSummary))
                 }
+            }
+            self.checkOldHosts(hold, againAfter: pause) { failure in
+                if let failure { return onFailure(failure) }
+                self.node.refresh(.recovery([])) { body(hold) }
             }
         }
     }
@@ -380,7 +380,8 @@ final class RecoveryService {
             // After a refusal, the node has discarded the rows.
             self.reader = nil
             if let failure = refusal ?? failure { return completion(.failure(failure)) }
-            self.whenVoting(within: options.longestLease + .seconds(10)) {
+            // The new voter first waits for all leases of the old cluster to expire.
+            self.wait(atMost: options.longestLease + .seconds(10), until: \.isOnHold) { _ in
                 let status = self.cache.health.status
                 if !status.quorum.isAvailable,
                     let problem = EngineAdvice(status)?.unavailableStore
@@ -402,14 +403,16 @@ final class RecoveryService {
         }
     }
 
-    /// Calls `body` once a quorum of the restored cluster has confirmed its hold, or after a timeout.
-    ///
-    /// The new voter first waits for all leases of the old cluster to expire.
-    private func whenVoting(within limit: Duration, _ body: @escaping () -> Void) {
+    /// Calls `body` with whether a condition on this host's health has become true in time.
+    private func wait(
+        atMost limit: Duration, until condition: @escaping (NodeHealth) -> Bool,
+        then body: @escaping (Bool) -> Void
+    ) {
         let end = NIODeadline.now() + TimeAmount(min(limit, Self.maxQuorumWait))
         func poll() {
             self.node.refresh {
-                guard !self.cache.health.isOnHold, NIODeadline.now() < end else { return body() }
+                let isMet = condition(self.cache.health)
+                guard !isMet, NIODeadline.now() < end else { return body(isMet) }
                 self.node.loop.assumeIsolated().scheduleTask(in: .milliseconds(50)) { poll() }
             }
         }

@@ -65,7 +65,9 @@ extension ExternalStore {
             self.record(bytes == nil ? .empty : .foreign, &outbox)
             return []
         }
-        if self.isSalvagingIntactStore, context.isCollecting, !hasAdvanced, head.nonce != 0 {
+        if self.isSalvagingIntactStore, context.isCollecting,
+            !hasAdvanced || context.isEndingHold, head.nonce != 0
+        {
             self.mark(head, as: head.state == .diverged ? .diverged : .restored, outbox)
             return []
         }

@@ -27,6 +27,8 @@ struct ExternalStore: Sendable {
         let isRecovering: Bool
         /// Whether this host is collecting the rows for a recovery.
         let isCollecting: Bool
+        /// Whether that recovery releases a restored cluster, and so replaces a living voter (R13).
+        let isEndingHold: Bool
         /// Whether this host was the last voter, and its disk has every change up to its stored watermark.
         let hasLatestRows: Bool
         let isMember: Bool

@@ -15,7 +15,7 @@ extension Node {
             proposedLeaseDuration: self.voterChange.next?.leaseDuration, acceptor: self.acceptor,
             // While a recovery is written, the acceptor is reset and the configuration is the old one.
             isRecovering: self.isRecovering && !self.membership.isSealing,
-            isCollecting: self.recovery.isCollecting,
+            isCollecting: self.recovery.isCollecting, isEndingHold: self.recovery.isEndingHold,
             hasLatestRows: self.hasLatestRows,
             isMember: self.isMember(self.localVoter) && self.admissions.removedAt == nil
                 && !self.isExcluded,

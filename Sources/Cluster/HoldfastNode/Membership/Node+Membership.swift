@@ -137,7 +137,7 @@ extension Node {
             guard options.rowCount ?? self.acceptor.count == self.acceptor.count else {
                 return self.refuse(id, .busy)
             }
-            self.storeHold(below: base, options.addresses)
+            self.storeHold(below: base, options)
             return self.createOnEngine(configuration, id, replacesHead: options.isFromStore)
         }
         self.clearRows()

@@ -125,7 +125,10 @@ extension Node {
         self.expiryPreVotes = SessionExpiryPreVotes()
         self.antiEntropy.cancelScan()
         self.recovery.didWrite(configuration, &self.outbox)
-        self.recovery.abort(.superseded(configuration), &self.outbox)
+        // R13: a release changes the voters itself.
+        if !self.recovery.isEndingHold || self.currentHold == nil {
+            self.recovery.abort(.superseded(configuration), &self.outbox)
+        }
         self.recovery.discardReports()
         self.reconfigureExternalStore(with: configuration)
         self.reconfigureReplica()

@@ -33,7 +33,8 @@ extension Node {
             self.endVoterChange()
         }
         guard let configuration = self.configuration, self.isCoordinator,
-            self.quorumHistory.isAvailable, self.knowsPeerLiveness, self.voterChange.next == nil
+            self.quorumHistory.isAvailable, self.knowsPeerLiveness, self.voterChange.next == nil,
+            !self.recovery.isEndingHold
         else { return }
         var voters = self.plannedVoters(of: configuration)
         if voters == configuration.voters, !configuration.areVotersNamed,

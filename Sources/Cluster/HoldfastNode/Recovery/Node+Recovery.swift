@@ -9,21 +9,35 @@ import HoldfastSessions
 /// waits until every lease that the lost voters may have granted has expired. The new cluster then
 /// grows like any other.
 extension Node {
-    /// Starts a recovery that permanently excludes the hosts in `lost`.
-    mutating func recover(without lost: [HostName], above: Token?, _ id: RequestID) {
+    /// The time that a host may take to copy all rows and become the only voter (R13).
+    private static let releaseTimeout = Duration.seconds(20)
+
+    /// Starts a recovery that permanently excludes the hosts in `lost`, or ends a hold.
+    mutating func recover(
+        without lost: [HostName], above: Token?, ending hold: RestoreHold?, _ id: RequestID
+    ) {
         guard let configuration = self.configuration else { return }
-        if let refusal = self.refusal(toRecoverWithout: lost, configuration) {
-            return self.refuse(id, refusal)
-        }
+        let above = [above, hold?.above].compactMap(\.self).max()
+        let refusal =
+            hold == nil
+            ? self.refusal(toRecoverWithout: lost, configuration)
+            : self.refusal(toEndHoldAbove: above)
+        if let refusal { return self.refuse(id, refusal) }
         guard !self.recovery.isCollecting else { return self.refuse(id, .busy) }
         let lostVoters = self.membership.members.filter { lost.contains($0.host) }.map {
             ClusterConfiguration.Voter(host: $0.host, acceptor: $0.acceptor)
         }
+        var collection = QuorumLossRecovery.RowCollection(
+            lost: lostVoters, above: above, hold: hold, request: id,
+            deadlineNanoseconds: self.outbox.deadline(
+                after: hold == nil ? self.settings.requestTimeout : Self.releaseTimeout))
+        collection.awaitsStore =
+            hold == nil ? self.canSalvageStore : !self.externalStore.areDisksAuthoritative
+        // The last voter of a cluster on hold, or its store, has every row.
         self.recovery.start(
-            without: lostVoters, survivors: self.survivors(without: lost, configuration),
-            includesStore: self.canSalvageStore, above: above, id,
-            within: self.settings.requestTimeout, &self.outbox)
-        if self.canSalvageStore { self.externalStore.startSalvage(self.outbox) }
+            collection, survivors: hold == nil ? self.survivors(without: lost, configuration) : [],
+            &self.outbox)
+        if collection.awaitsStore { self.externalStore.startSalvage(self.outbox) }
         self.continueRecovery()
     }
 
@@ -35,7 +49,8 @@ extension Node {
         }
         // mutant r1MergesAllSurvivors: HostName?.none
         let missing = recovery.requests.keys.min()
-        if missing != nil || recovery.awaitsStore {
+        let awaitsVotes = recovery.hold != nil && !self.takeAllVotes(configuration)
+        if missing != nil || recovery.awaitsStore || awaitsVotes {
             guard self.outbox.hasExpired(recovery.deadlineNanoseconds) else { return }
             return self.recovery.abort(
                 missing == nil
@@ -44,7 +59,7 @@ extension Node {
         }
         // A host that was declared lost may have returned in the meantime.
         let lost = recovery.lost.map(\.host)
-        if let refusal = self.refusal(toRecoverWithout: lost, configuration) {
+        if recovery.hold == nil, let refusal = self.refusal(toRecoverWithout: lost, configuration) {
             return self.recovery.abort(refusal, &self.outbox)
         }
         // P20: work that cannot be put on hold would run again after an upgrade.
@@ -64,11 +79,18 @@ extension Node {
         }
         self.recovery.didCollect(&self.outbox)
         self.reconfiguration.endTransfer()
-        let next = configuration.recovered(
+        var next = configuration.recovered(
             by: self.localVoter, without: recovery.lost,
             nonce: self.outbox.randomness.nextIdentifier(),
             base: base, time: self.clock.latestWall(among: self.hosts, at: self.now))
-        self.commitRecovery(as: next, adopting: recovery.rows)
+        var rows = recovery.rows
+        if let hold = recovery.hold {
+            rows.dropped = RestoreHold.entry.register
+            // mutant r13OldLeasesExpire: Duration.zero
+            let oldLease = hold.longestLease ?? .zero
+            next.longestLeaseDuration = max(next.longestLeaseDuration, oldLease)
+        }
+        self.commitRecovery(as: next, adopting: rows)
     }
 
     /// The highest ballot counter that this host knows to have been used (R7).

@@ -10,7 +10,6 @@ extension Node {
         /// The cluster that was read, because a recovery can lose the release.
         let cluster: ClusterID
         let isHeld: Bool
-        let releasedAt: WallTime?
     }
 
     /// The reading for the current cluster, if there is one.
@@ -27,17 +26,22 @@ extension Node {
     /// Adds the hold to the rows of a backup, before they become a cluster.
     ///
     /// `base` is above the counter of every row.
-    mutating func storeHold(below base: Token, _ members: [String]) {
+    mutating func storeHold(below base: Token, _ options: RestoreOptions) {
         let register = RestoreHold.entry.register
-        var addresses =
-            members + Self.sessions(of: self.acceptor).values.compactMap { $0.details?.address }
+        let sessions = Self.sessions(of: self.acceptor).values.compactMap { $0.details }
+        var addresses = options.addresses + sessions.map { $0.address }
+        // M19: the old cluster may switch to any duration that a host has asked for.
+        var leases = [options.longestLease] + sessions.compactMap { $0.leaseDuration }
         // The backup may be of a cluster that was itself on hold.
         if case .present(let earlier) = Self.hold(in: self.acceptor.read(register).accepted),
-            earlier.releasedAt == nil
+            earlier.isActive
         {
             addresses += earlier.addresses
+            leases.append(earlier.longestLease ?? .zero)
         }
-        let record = RestoreHold(addresses: addresses).record(token: base - 1, at: self.now.wall)
+        var hold = RestoreHold(addresses: addresses)
+        (hold.longestLease, hold.above) = (leases.max(), options.above)
+        let record = hold.record(token: base - 1, at: self.now.wall)
         let ballot = Ballot(counter: base - 1, incarnation: .max)
         let row = RegisterRow(
             register: register, accepted: Accepted(ballot: ballot, value: record.bytes))
@@ -68,16 +72,45 @@ extension Node {
         case .refused(.identity, nil): stored = .absent
         case .refused, .unknown, .notProposed: return
         }
-        let (isHeld, releasedAt): (Bool, WallTime?) =
+        let isHeld =
             switch stored {
-            case .present(let hold): (hold.releasedAt == nil, hold.releasedAt)
-            case .absent: (false, nil)
-            case .unreadable: (true, nil)
+            case .present(let hold): hold.isActive
+            case .absent: false
+            case .unreadable: true
             }
-        self.holdReading = HoldReading(cluster: cluster, isHeld: isHeld, releasedAt: releasedAt)
+        self.holdReading = HoldReading(cluster: cluster, isHeld: isHeld)
         guard !isHeld else { return }
         self.placementVersion += 1
         self.fullScanNanoseconds = 0
         self.reconcileAll()
+    }
+
+    /// Returns why a recovery must not end the hold now.
+    func refusal(toEndHoldAbove above: Token?) -> MembershipRefusal? {
+        guard self.currentHold?.isHeld == true, self.quorum.isAvailable else { return .busy }
+        do {
+            _ = try self.recoveryPreview.base(clock: self.now.wall, above: above)
+            return nil
+        } catch {
+            return .wrongClock(error)
+        }
+    }
+
+    /// Takes the next step toward being the only voter, so that the recovery ends the cluster on hold.
+    ///
+    /// The other voters are alive, and would otherwise continue without this one. On an external
+    /// store, the mark of the head stops the voter instead.
+    ///
+    /// - Returns: Whether no other host can decide anything.
+    mutating func takeAllVotes(_ configuration: ClusterConfiguration) -> Bool {
+        // mutant r13ReleaseStopsVoters: false
+        guard self.externalStore.areDisksAuthoritative else { return true }
+        guard configuration.voters != [self.localVoter] else { return self.mayVote }
+        if self.voterChange.next == nil, self.quorum.isAvailable {
+            self.startVoterChange(
+                to: configuration.next(
+                    voters: [self.localVoter], desiredVoterCount: configuration.desiredVoterCount))
+        }
+        return false
     }
 }

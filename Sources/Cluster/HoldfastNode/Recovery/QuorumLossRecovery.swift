@@ -1,5 +1,6 @@
 import HoldfastCore
 import HoldfastPaxos
+import HoldfastRecords
 
 /// The state of a recovery from the loss of a majority.
 ///
@@ -11,6 +12,8 @@ struct QuorumLossRecovery: Sendable {
         let lost: [ClusterConfiguration.Voter]
         /// The highest fencing token that was ever issued, if the operator specifies one (R7).
         let above: Token?
+        /// The hold of a restored cluster that this recovery ends (R13).
+        let hold: RestoreHold?
         let request: RequestID
         /// The outstanding page request to each host that has not sent its last page.
         var requests: [HostName: (attempt: UInt64, after: RegisterID?)] = [:]
@@ -36,6 +39,7 @@ struct QuorumLossRecovery: Sendable {
     private(set) var waitStart: ClockReading?
 
     var isCollecting: Bool { self.collection != nil }
+    var isEndingHold: Bool { self.collection?.hold != nil }
 
     mutating func record(_ report: RecoverySurvivorReport, of host: HostName, at now: ClockReading)
     {
@@ -54,15 +58,8 @@ struct QuorumLossRecovery: Sendable {
     /// Discards all reports, because they refer to the previous configuration.
     mutating func discardReports() { self.reports = [:] }
 
-    mutating func start(
-        without lost: [ClusterConfiguration.Voter], survivors: [HostName], includesStore: Bool,
-        above: Token?,
-        _ id: RequestID, within timeout: Duration, _ outbox: inout Outbox
-    ) {
-        var collection = RowCollection(
-            lost: lost, above: above, request: id,
-            deadlineNanoseconds: outbox.deadline(after: timeout))
-        collection.awaitsStore = includesStore
+    mutating func start(_ collection: RowCollection, survivors: [HostName], _ outbox: inout Outbox) {
+        var collection = collection
         for host in survivors { collection.requests[host] = (outbox.nextID(), nil) }
         self.collection = collection
     }

@@ -19,6 +19,8 @@ struct SurvivorRowMerger: Sendable {
     private(set) var ceiling: UInt64 = 0
     /// The versions that may lack what an older one has chosen, and so never count as the newest.
     var fork: Fork?
+    /// A register that the recovered cluster must not have.
+    var dropped: RegisterID?
 
     /// Adds the rows of a host with the given completeness mark.
     ///
@@ -49,6 +51,7 @@ struct SurvivorRowMerger: Sendable {
                 Self.keepNewest(accepted, register, in: &merged)
             }
         }
+        if let register = self.dropped { merged[register] = nil }
         return merged
     }
 

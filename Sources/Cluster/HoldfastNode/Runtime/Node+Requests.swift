@@ -50,7 +50,8 @@ extension Node {
             self.keyScans.start(
                 for: id, prefix: prefix, within: self.requestTimeout, configuration, &self.outbox)
         case .createCluster, .join, .restore: break
-        case .recover(let lost, let above): self.recover(without: lost, above: above, id)
+        case .recover(let lost, let above, let hold):
+            self.recover(without: lost, above: above, ending: hold, id)
         case .backup(let backup, let last):
             self.backups.replyDelay = self.replyDelay
             self.backups.requestPage(

@@ -337,7 +337,7 @@ extension Node {
     mutating func decideDueTicks(_ key: Key) {
         guard !self.calendars.isDormant(key) else { return self.reconcile(key) }
         guard let session = self.localSessionID, let cached = self.learner.keys[key],
-            let calendar = self.calendar(of: key), var state = cached.record.schedule,
+            let calendar = self.calendar(of: key), let state = cached.record.schedule,
             let job = cached.record.job, job.isWanted, !self.mayBeOnHold
         else { return }
         guard self.runs.claim(of: key) == nil, self.mayLaunch, self.isClusterTimeKnown else {
@@ -348,11 +348,6 @@ extension Node {
         if let pause = state.pause, pause.until.map({ $0 > now }) ?? true {
             self.setTickTimer(key, cached.record)
             return
-        }
-        // R13: the old cluster may have run every tick before the release.
-        // mutant r13HeldTicksAreUnknown: false
-        if let release = self.currentHold?.releasedAt, state.decidedThrough < release {
-            state.unknownThrough = max(release, state.unknownThrough ?? release)
         }
         guard var plan = calendar.plan(for: state, generation: job.generation, at: now) else {
             self.setTickTimer(key, cached.record)

@@ -11,21 +11,32 @@ package struct RestoreHold: StoredRecord, Hashable, Sendable {
     private static let addressLimit = 200
 
     /// The addresses of the hosts of the old cluster, which must not answer at the release.
-    package let addresses: [String]
-    /// The cluster time of the release, through which the old cluster may have run ticks, or `nil` while it is held.
-    package var releasedAt: WallTime?
+    package private(set) var addresses: [String]
+    /// The longest lease that the old cluster may grant, or `nil` if 1.0.0-rc3 has restored it.
+    package var longestLease: Duration?
+    /// The highest token that the operator has named for the restore (R7).
+    package var above: Token?
+    /// When 1.0.0-rc3 has released the cluster, which kept the entry.
+    private var endedAt: WallTime?
 
-    package init(addresses: [String], releasedAt: WallTime? = nil) {
+    package var isActive: Bool { self.endedAt == nil }
+
+    package init(addresses: [String], endedAt: WallTime? = nil) {
         self.addresses = Array(
             Set(addresses).filter { !$0.isEmpty }.sorted().prefix(Self.addressLimit))
-        self.releasedAt = releasedAt
+        self.endedAt = endedAt
     }
+
+    private static let trailingFields: [OptionalFieldCodec<Self>] = [
+        .init(128, \.longestLease, .duration), .init(129, \.above, .integer()),
+    ]
 
     package var bytes: [UInt8] {
         var out = ByteWriter()
         out.write(UInt8(self.addresses.count))
         for address in self.addresses { out.write(address) }
-        out.write(self.releasedAt) { $0.write($1) }
+        out.write(self.endedAt) { $0.write($1) }
+        out.write(trailing: Self.trailingFields, of: self)
         return out.bytes
     }
 
@@ -35,7 +46,8 @@ package struct RestoreHold: StoredRecord, Hashable, Sendable {
             addresses.append(try input.text(limit: Limits.textBytes))
         }
         self.addresses = addresses
-        self.releasedAt = try input.optional { (r) throws(WireFormatError) in try r.wallTime() }
+        self.endedAt = try input.optional { (r) throws(WireFormatError) in try r.wallTime() }
+        self = try input.read(trailing: Self.trailingFields, into: self)
         try input.finishWithUnknownFields()
     }
 

@@ -21,9 +21,10 @@ struct RecoverCommand: ParsableCommand {
 
             After 'holdfast init --from', the command without --lost releases the restored cluster, \
             which has started nothing so far. It asserts that every host of the old cluster has \
-            stopped permanently, and is refused while one of them answers at its old address.
+            stopped permanently, and is refused while one of them answers at its old address. \
+            It is a recovery in which no host is lost, so the last paragraph below applies too.
 
-            Every other member, including non-voters, must be reachable or be listed in --lost. \
+            Otherwise every other member, including non-voters, must be reachable or be listed in --lost. \
             The listed hosts are removed. They can join again with an empty data directory.
 
             All runs end and all locks are released. Jobs restart after the longest lease has \
@@ -122,11 +123,13 @@ struct RecoverCommand: ParsableCommand {
     static func describe(_ loss: RecoveryPreviewDocument) -> String {
         let wait = DurationFormat.format(.seconds(Int(loss.wait.rounded(.up))))
         guard loss.isRelease != true else {
-            return """
-                You assert that every host of the old cluster has stopped permanently. None answers at its old address.
-                If one runs elsewhere, or starts again, every job runs twice.
-                Jobs start in \(wait). Ticks that were due until then do not run.
-                """
+            let lines = [
+                "You assert that every host of the old cluster has stopped permanently. None answers at its old address.",
+                "If one runs elsewhere, or starts again, every job runs twice.",
+                "Every lock ends. Jobs start in \(wait). Ticks that were due until then do not run. New fencing "
+                    + "tokens are derived from this host's clock, which shows \(TerminalSanitizer.sanitize(loss.clock)).",
+            ]
+            return (lines + RecoveryHoldNotice.lines(loss.holds)).joined(separator: "\n")
         }
         let lastSeen = loss.lost.filter { $0.lastSeenAt != nil }.enumerated().map { index, host in
             let time = Formatting.localizingTimes(host.lastSeenAt ?? "")

@@ -56,7 +56,9 @@ extension EndToEndTests {
                 try cluster.expectCommand("grep -q 'tick h1' log && ! grep -v h1 log")
                 old.kill()
                 try cluster.expectCommand(
-                    "holdfast recover --name test", at: joiner, prints: "Released")
+                    "holdfast recover --name test --above \(1 << 60)", at: joiner,
+                    prints: "Released test. Jobs start now")
+                _ = try cluster.waitUntilRunning("web", above: 1 << 60, at: new)
                 try cluster.retryUntilSuccess(
                     "for kind in web tick task; do grep \"$kind h[23]\" log || exit; done; holdfast status",
                     at: new)

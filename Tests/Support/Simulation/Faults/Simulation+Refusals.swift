@@ -104,8 +104,10 @@ extension Simulation {
     }
 
     private mutating func requireStopped(_ host: Int, for duration: Duration) {
+        // A copy that was out of reach at first keeps its session, with frozen jobs.
+        let sessions = [nil, self.health(of: host)?.openSession]
         let isActive = self.run(within: duration) {
-            $0.runsJobs(among: [host]) || $0.health(of: host)?.openSession != nil
+            $0.runsJobs(among: [host]) || !sessions.contains($0.health(of: host)?.openSession)
         }
         guard isActive else { return }
         self.checker.fail(.refusedHostStaysStopped, "a host continues although it was refused")

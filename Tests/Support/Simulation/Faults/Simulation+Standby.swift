@@ -29,22 +29,13 @@ extension Simulation {
         }
         // The guards keep their jobs until the deadline.
         for host in old { self.killAgent(host) }
-        self.release(on: spare)
+        self.perform(.recover(lost: [], ending: self.hold(on: spare)), on: spare)
         self.require("the released jobs") { $0.runsJobs(among: [spare]) }
         if self.runsJobs(among: old) {
             self.checker.fail(.restoreStartsNothing, "both clusters run jobs after the release")
         } else if let token = self.tokens(on: [spare]).min(), token <= highest {
             self.checker.fail(.restoreStartsNothing, "the token \(token) follows \(highest)")
         }
-    }
-
-    private mutating func release(on host: Int) {
-        guard let node = self.hosts[host].node else { return }
-        self.run(for: min(node.value.configuration?.longestLeaseDuration ?? .zero, .seconds(80)))
-        let now = node.value.clusterTime(at: self.hosts[host].clock.read(at: self.now))
-        let put = EntryPut(
-            value: RestoreHold(addresses: [], releasedAt: now).bytes, condition: .any, at: now)
-        _ = self.request(.changeEntry(RestoreHold.entry, .put(put), within: nil), on: host)
     }
 
     private func tokens(on hosts: [Int]) -> [Token] {

@@ -134,7 +134,8 @@ extension Simulation {
         case .setVoters(let voterCount, let hosts):
             "have \(voterCount) voters \(hosts.map(\.text).joined(separator: ", "))"
         case .rebalance: "balance the services"
-        case .recover(let lost, _): "recover without \(lost.map(\.text).joined(separator: ", "))"
+        case .recover(_, _, .some): "release the hold"
+        case .recover(let lost, _, nil): "recover without \(lost.map(\.text).joined(separator: ", "))"
         case .restore(let rows, _): "restore \(rows.count) rows"
         case .backup: "back up"
         case .syncClock: "get the cluster time"

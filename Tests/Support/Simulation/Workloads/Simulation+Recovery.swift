@@ -33,6 +33,8 @@ struct SimulatedRecoveryOperator: Sendable {
         case recovering(needsTokenOverride: Bool)
         /// The operator runs `init --from`, of which these requests remain to be sent.
         case restoring([NodeRequest])
+        /// The operator releases a restored cluster, on one host after another.
+        case releasing(needsTokenOverride: Bool)
         /// The new configuration is durable, and its voter is waiting for the old leases to expire.
         case waiting
     }
@@ -67,11 +69,14 @@ extension Simulation {
     mutating func stepRecovery() {
         guard self.checker.recovery.isEnabled, !self.membershipOperator.isFinished else { return }
         self.readBackup()
-        self.releaseRestoredCluster()
         if !self.haveFaultsEnded { self.useProtectedEntries() }
         switch self.recovery.phase {
         case .normal:
             self.rejoinHosts()
+            if self.isOnHold, self.haveFaultsEnded || self.random.chance(0.05) {
+                self.recovery.lostCluster = self.chosenConfiguration?.cluster
+                return self.enter(.releasing(needsTokenOverride: false))
+            }
             if !self.hasExternalStore, let voter = self.stepSoleVoter() {
                 self.recovery.lostCluster = self.chosenConfiguration?.cluster
                 self.destroyDisks([voter])
@@ -92,6 +97,8 @@ extension Simulation {
             self.enter(.recovering(needsTokenOverride: false))
         case .recovering(let needsTokenOverride):
             self.tryRecover(needsTokenOverride: needsTokenOverride)
+        case .releasing(let needsTokenOverride):
+            self.tryRelease(needsTokenOverride: needsTokenOverride)
         case .restoring(let requests): self.continueRestore(requests)
         case .waiting:
             if self.checker.recovery.cluster == self.chosenConfiguration?.cluster {
@@ -282,40 +289,42 @@ extension Simulation {
 
     // MARK: init --from
 
-    /// The chosen hold of a restored cluster, if there is one.
-    private var chosenHold: (hold: RestoreHold, token: Token)? {
-        guard let record = self.chosenEntry(RestoreHold.entry),
+    private var isOnHold: Bool { self.chosenEntry(RestoreHold.entry)?.value != nil }
+
+    /// Returns the hold that `recover` would end on a host.
+    func hold(on host: Int) -> RestoreHold? {
+        guard let node = self.hosts[host].node,
+            node.value.status(at: self.hosts[host].clock.read(at: self.now)).quorum.isAvailable,
+            let record = node.value.cache.entries[RestoreHold.entry]?.record
+                ?? self.chosenEntry(RestoreHold.entry),
             case .present(let hold) = Stored<RestoreHold>(record.value)
         else { return nil }
-        return (hold, record.token)
+        return hold
     }
 
-    /// Releases a restored cluster after a while, as `recover` does.
-    private mutating func releaseRestoredCluster() {
-        guard let (hold, token) = self.chosenHold, hold.releasedAt == nil,
-            self.haveFaultsEnded || self.random.chance(0.1)
-        else { return }
+    /// Runs `recover` without lost hosts, which also finishes a release that has only marked the store.
+    private mutating func tryRelease(needsTokenOverride: Bool) {
+        guard !self.hasNextCluster else { return self.enter(.waiting) }
+        if let pending = self.recovery.request {
+            guard !self.isPending(pending) else { return }
+            if case .membership(.refused(.wrongClock)) = self.responses[pending.id] {
+                return self.enter(.releasing(needsTokenOverride: true))
+            }
+        }
         let host = self.random.below(self.hosts.count)
-        guard let node = self.hosts[host].node, !self.hosts[host].isStopped else { return }
-        let now = node.value.clusterTime(at: self.hosts[host].clock.read(at: self.now))
-        let released = RestoreHold(addresses: [], releasedAt: now)
-        self.putUnrecorded(
-            EntryPut(value: released.bytes, condition: .token(token), at: now), RestoreHold.entry,
-            on: host)
+        // The operator knows of the restores that used a clock which was ahead.
+        let knowsTokens = needsTokenOverride || !self.settings.hasSynchronizedClocks
+        let above = knowsTokens ? self.checker.recovery.highestCounter : nil
+        self.recovery.request = self.submit(
+            .recover(lost: [], above: above, ending: self.hold(on: host)), on: host)
     }
 
-    /// Checks that no job starts during a hold, and no tick that was due before its end (I81).
+    /// Checks that no job starts during a hold (I81).
     mutating func checkHold(atLaunchOf name: RunID) {
-        guard self.checker.recovery.isEnabled, let (hold, _) = self.chosenHold,
+        guard self.checker.recovery.isEnabled, self.isOnHold,
             !self.checker.predatesRecovery(name.token)
         else { return }
-        guard let release = hold.releasedAt else {
-            return self.checker.fail(.restoreStartsNothing, "\(name) is launched during the hold")
-        }
-        guard let run = (try? Key(name.key)).flatMap({ self.chosen($0) })?.schedule?.run,
-            run.token == name.token, !run.isManual, run.attempt == 1, run.tick <= release
-        else { return }
-        self.checker.fail(.restoreStartsNothing, "\(name) runs a tick from before the release")
+        self.checker.fail(.restoreStartsNothing, "\(name) is launched during the hold")
     }
 
     private mutating func beginRestore() {
