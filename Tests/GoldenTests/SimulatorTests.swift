@@ -56,7 +56,7 @@ struct SimulatorTests {
         case .releases: ([1, 5], [\.unreadableAnswers, \.taskRuns])
         case .collections: ([1], [\.reconfigurations, \.conflicts, \.agentCrashes])
         case .departures: ([1, 3, 5], [\.departures])
-        case .twins: ([1, 4, 9, 13, 17], [\.refusedHandshakes, \.diskRollbacks])
+        case .twins: ([1, 4, 9, 14, 17, 21, 24, 28, 32], [\.refusedHandshakes, \.diskRollbacks])
         case .undying: ([7], [\.slowKills])
         }
     }

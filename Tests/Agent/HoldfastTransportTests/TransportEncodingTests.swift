@@ -22,7 +22,7 @@ struct TransportEncodingTests {
         refusal.cluster = [8]
         let replies = [
             PeerHelloReply(.accepted, key: Identifier128(high: 4, low: 5)),
-            PeerHelloReply(.accepted), PeerHelloReply(.removed), PeerHelloReply(.cloned),
+            PeerHelloReply(.accepted), PeerHelloReply(.removed),
         ]
         func extended(_ bytes: [UInt8]) -> [UInt8] {
             ChecksumTrailer.append(to: bytes.dropLast(4) + LaterFields.ignorable)
@@ -30,7 +30,7 @@ struct TransportEncodingTests {
         for hello in [plain, rerouted, probe] {
             #expect(try PeerHello(reading: extended(hello.bytes)) == hello)
         }
-        for reply in replies + [refusal] {
+        for reply in replies + [refusal, PeerHelloReply(.cloned)] {
             #expect(PeerHelloReply(reading: extended(reply.bytes)) == reply)
         }
         var stream = ByteBuffer()
@@ -38,11 +38,11 @@ struct TransportEncodingTests {
         stream.writeFrame([3, 4])
         let frames =
             [plain.bytes, rerouted.bytes] + replies.map(\.bytes) + [
-                Array(buffer: stream), probe.bytes, refusal.bytes,
+                Array(buffer: stream), probe.bytes, refusal.bytes, PeerHelloReply(.cloned).bytes,
             ]
         let names = [
             "hello", "hello-with-fallback", "accepted-with-key", "accepted", "removed", "framing",
-            "probe", "refusal-with-cluster",
+            "probe", "refusal-with-cluster", "cloned",
         ]
         try GoldenBytes.check(
             "handshake", version: PeerHello.version, lines: zip(names, frames).map(GoldenBytes.line)

@@ -613,6 +613,8 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case p21ProposalIsSettled
     /// A voter asks only the other voters to check its disk.
     case d4NonVotersAreAsked
+    /// An agent waits for absent members although its guard has the session.
+    case d4RestartDoesNotWait
     /// Later commits mask a rollback from a member that returns late.
     case d4LatePeerChecksDisk
     /// A restart forgets which members have yet to check the disk.

@@ -113,6 +113,7 @@ extension MutationTest {
         Self.randomized(.partitions, .c2UnknownHoldingIsFreed, violates: [.liveness]),
         Self.randomized(.partitions, .c2RecordsAreScanned, violates: [.liveness]),
         Self.randomized(.twins, .d4NonVotersAreAsked, violates: [.rollbackIsDetected]),
+        Self.randomized(.twins, .d4RestartDoesNotWait, violates: [.restartDoesNotWait]),
         Self.randomized(.twins, .d4LatePeerChecksDisk, violates: [.rollbackIsDetected]),
         Self.randomized(
             .twins, .m20RemovalIsPersisted,
@@ -129,7 +130,9 @@ extension MutationTest {
         Self.randomized(.twins, .m21DialerReports, violates: [.secondSideIsReported]),
         Self.randomized(.twins, .m21RefuserReports, violates: [.secondSideIsReported]),
         Self.randomized(.recovery, .r13RestoreStartsNothing, violates: [.restoreStartsNothing]),
-        Self.randomized(.recovery, .r13ReleaseStopsVoters, violates: Self.lostWriteInvariants.union([.liveness, .tokensIncrease])),
+        Self.randomized(
+            .recovery, .r13ReleaseStopsVoters,
+            violates: Self.lostWriteInvariants.union([.liveness, .tokensIncrease])),
         Self.randomized(.twins, .r13OldLeasesExpire, violates: [.restoreStartsNothing]),
         Self.randomized(.entries, .p21ProposalIsSettled, violates: [.unknownOutcomeEnds]),
         Self.randomized(.partitions, .p9LaunchIsClaimedJob, violates: [.launchIsClaimedJob]),

@@ -39,7 +39,8 @@ extension RecoveryService {
                         status: 409, summary: "cannot release the restored cluster",
                         why: "the old cluster still answers at "
                             + found.prefix(5).map { "\($0)" }.joined(separator: ", "),
-                        next: "nothing was changed. Keep that cluster, or stop Holdfast permanently on "
+                        next:
+                            "nothing was changed. Keep that cluster, or stop Holdfast permanently on "
                             + "each of its hosts and repeat the command",
                         exit: .temporary))
             }

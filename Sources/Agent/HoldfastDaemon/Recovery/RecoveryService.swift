@@ -122,7 +122,8 @@ final class RecoveryService {
                     self.wait(atMost: waits ? delay * 2 : .zero) {
                         $0.status.quorum.isAvailable && $0.openSession != nil && waits
                     } then: { isReady in
-                        let wait = DurationFormat.format(.seconds(Int(delay.inSeconds.rounded(.up))))
+                        let wait = DurationFormat.format(
+                            .seconds(Int(delay.inSeconds.rounded(.up))))
                         let next =
                             staysOnHold
                             ? "It stays on hold until you run 'holdfast recover' without --lost"
@@ -145,7 +146,8 @@ final class RecoveryService {
             text += ". \(Self.list(survivors)) \(verb) automatically"
         }
         if self.cache.health.knowsOwnRemoval {
-            text += ". This host was removed earlier and runs no jobs. Add a host with 'holdfast invite'"
+            text +=
+                ". This host was removed earlier and runs no jobs. Add a host with 'holdfast invite'"
         }
         return text
     }

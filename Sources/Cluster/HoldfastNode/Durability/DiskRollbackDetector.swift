@@ -159,6 +159,8 @@ struct DiskRollbackDetector: Sendable {
         let nonVoters: [HostName]
         /// Whether a member has refused this host, and so cannot check its disk (M20).
         let isRefused: Bool
+        /// Whether the guard has kept this host's session, so that only the agent has restarted.
+        let hasSession: Bool
     }
 
     /// Starts asking the other members for their watermarks of the local disk, once the
@@ -192,7 +194,6 @@ struct DiskRollbackDetector: Sendable {
     private static func query(in configuration: ClusterConfiguration, _ outbox: inout Outbox)
         -> DiskRollbackCheckState.WatermarkQuery
     {
-        // The jobs of a restarted agent must get their next renewal in time.
         .init(
             attempt: outbox.nextID(),
             deadlineNanoseconds: outbox.deadline(after: configuration.leaseDuration / 5))
@@ -211,7 +212,11 @@ struct DiskRollbackDetector: Sendable {
         query.rounds += 1
         self.readiness = .verifying(query)
         guard !self.startVotingIfVerified(context, &outbox) else { return true }
-        outbox.setTimer(.watermarkRetry, after: min(backoff, Self.maximumBackoff))
+        var due = outbox.deadline(after: min(backoff, Self.maximumBackoff))
+        if !outbox.hasExpired(query.deadlineNanoseconds) {
+            due = min(due, query.deadlineNanoseconds)
+        }
+        outbox.timers.set(.watermarkRetry, dueNanoseconds: due)
         for peer in self.checkers(context) where !query.responded.contains(peer) {
             outbox.send(.watermarkRequest(attempt: query.attempt), to: peer)
         }
@@ -253,8 +258,8 @@ struct DiskRollbackDetector: Sendable {
         return self.startVotingIfVerified(context, &outbox)
     }
 
-    private mutating func startVotingIfVerified(_ context: Context, _ outbox: inout Outbox) -> Bool
-    {
+    /// Returns whether this host may vote from now on.
+    mutating func startVotingIfVerified(_ context: Context, _ outbox: inout Outbox) -> Bool {
         guard case .verifying(let query) = self.readiness, !context.isRefused else {
             return false
         }
@@ -269,10 +274,13 @@ struct DiskRollbackDetector: Sendable {
         let hasWaited =
             query.rounds > Self.maximumRounds
             && (voters.count > 1 || outbox.hasExpired(query.deadlineNanoseconds))
+        // A reverted machine has a new guard, and a lease must not expire during the wait.
+        // mutant d4RestartDoesNotWait: hasWaited
+        let mayOmitOthers = hasWaited || context.hasSession
         guard
             // mutant d4AsksBeforeVoting: true
             responseCount == voters.count && haveNonVotersResponded
-                || (responseCount >= context.configuration.majority && hasWaited)
+                || (responseCount >= context.configuration.majority && mayOmitOthers)
         else { return false }
         self.readiness = .voting
         outbox.timers.cancel(.watermarkRetry)

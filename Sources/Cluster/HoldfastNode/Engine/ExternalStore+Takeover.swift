@@ -236,7 +236,9 @@ extension ExternalStore {
         // A healthy voter commits every h/2.
         guard isUrgent || context.isMember && silence >= interval * 2 / 3 else { return }
         // V7: a voter that has just committed knows of no loss.
-        guard isRequested && hasAdvanced || self.hasAskedMembers(context, &outbox) else { return }
+        let hasJustCommitted =
+            isRequested && hasAdvanced || isOwn && context.hasLease && context.hasLatestRows
+        guard hasJustCommitted || self.hasAskedMembers(context, &outbox) else { return }
         // V7: only the voter may know that the store has lost commits, so it gets time to return.
         var wait = interval * (self.isAfterOutage ? 3 : 1)
         // V11: a voter that responds may be waiting for a slow commit.

@@ -31,6 +31,8 @@ struct ExternalStore: Sendable {
         let isEndingHold: Bool
         /// Whether this host was the last voter, and its disk has every change up to its stored watermark.
         let hasLatestRows: Bool
+        /// Whether the lease of an earlier agent is still running.
+        let hasLease: Bool
         let isMember: Bool
         /// Whether a member has refused this host's name, so that a copy may be the voter (M20).
         let isRefused: Bool

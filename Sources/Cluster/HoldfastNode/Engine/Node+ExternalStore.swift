@@ -17,6 +17,7 @@ extension Node {
             isRecovering: self.isRecovering && !self.membership.isSealing,
             isCollecting: self.recovery.isCollecting, isEndingHold: self.recovery.isEndingHold,
             hasLatestRows: self.hasLatestRows,
+            hasLease: self.hasSessionFromGuard && self.session.guardLink?.isFenced == false,
             isMember: self.isMember(self.localVoter) && self.admissions.removedAt == nil
                 && !self.isExcluded,
             isRefused: self.exclusion?.isRemoval == false,

@@ -213,9 +213,5 @@ struct AntiEntropy: Sendable {
         self.missing.pop(at: now.monotonicNanoseconds)
     }
 
-    /// Cancels the pending read and repair of a garbage collected register.
-    mutating func cancelAll(_ register: RegisterID) {
-        self.cancelRead(of: register)
-        self.missing.cancel(register)
-    }
+    mutating func cancelRepair(of register: RegisterID) { self.missing.cancel(register) }
 }

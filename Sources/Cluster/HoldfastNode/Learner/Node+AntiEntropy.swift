@@ -143,6 +143,12 @@ extension Node {
         }
     }
 
+    /// Cancels the pending read of a register, unless only that read can settle a proposal (P21).
+    mutating func cancelRead(of register: RegisterID) {
+        guard !self.hasProposal(for: register, above: nil) else { return }
+        self.antiEntropy.cancelRead(of: register)
+    }
+
     /// Completes or overwrites a proposal that this voter has accepted, and that a majority lacks (P21).
     mutating func settleProposal(of register: RegisterID, above agreed: Accepted?) {
         guard self.hasProposal(for: register, above: agreed) else { return }

@@ -134,7 +134,7 @@ extension Node {
         let dropped = registers.filter { self.learner.evict($0) }
         guard !dropped.isEmpty else { return }
         for register in dropped {
-            self.antiEntropy.cancelRead(of: register)
+            self.cancelRead(of: register)
             self.cancelWork(on: register)
         }
         self.outbox.add(.evicted(dropped))

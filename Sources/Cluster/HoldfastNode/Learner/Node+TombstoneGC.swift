@@ -80,7 +80,10 @@ extension Node {
         self.rememberDeletions(of: registers)
         let evicted = registers.filter { self.learner.evictTombstone($0) }
         guard !evicted.isEmpty else { return }
-        for register in evicted { self.antiEntropy.cancelAll(register) }
+        for register in evicted {
+            self.cancelRead(of: register)
+            self.antiEntropy.cancelRepair(of: register)
+        }
         self.proposals.evict(collected: evicted, self.localView, &self.outbox)
         self.outbox.add(.evicted(evicted))
     }
@@ -111,11 +114,8 @@ extension Node {
             return
         }
         // A record that was learned during the read may have to be verified again.
-        // P21: only the pending read settles a proposal, so no other read may cancel it.
-        if !register.isKeyOrEntry || self.learner.ballot(of: register) == nil,
-            !self.hasProposal(for: register, above: nil)
-        {
-            self.antiEntropy.cancelRead(of: register)
+        if !register.isKeyOrEntry || self.learner.ballot(of: register) == nil {
+            self.cancelRead(of: register)
         }
         if self.mayVote { self.tombstoneGC.recordAbsent(register) }
     }

@@ -58,12 +58,13 @@ extension Node {
 
     private mutating func advance(_ request: DepartureRequest, isLate: Bool) -> Bool {
         // mutant m22OfferedVoteIsAwaited: false
-        let mayBecomeVoter = self.voterChange.mayBecomeVoter(
-            after: self.configuration?.version, self.outbox)
+        let mayBecomeVoter = self.voterChange.offeredAfter == self.configuration?.version ?? 0
         switch request {
         case .check, .resume: return true
         // The peers reject a removed non-voter, which would then not learn that it is needed.
-        case .releaseSession where mayBecomeVoter && !isLate: return false
+        case .releaseSession where mayBecomeVoter:
+            self.withdrawOffer()
+            return false
         case .stopRuns: return self.runs.stopAll(&self.outbox)
         // A guard that is only reconnecting still has its session.
         case .releaseSession where self.session.guardLink == nil:
@@ -77,6 +78,14 @@ extension Node {
             // mutant m22HandoverIsAwaited: return true
             return self.hasHandedOver
         }
+    }
+
+    /// Proposes the same voters again, which either completes or rules out a proposal that names this host.
+    private mutating func withdrawOffer() {
+        guard let configuration = self.configuration, self.voterChange.next == nil else { return }
+        self.startVoterChange(
+            to: configuration.next(
+                voters: configuration.voters, desiredVoterCount: configuration.desiredVoterCount))
     }
 
     /// Whether other hosts have taken over this host's vote and its rows (M11).

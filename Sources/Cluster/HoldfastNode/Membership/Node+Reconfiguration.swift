@@ -230,10 +230,7 @@ extension Node {
         let test = self.testDisk(for: attempt, of: host)
         // mutant m14DiskIsTested: test > 0
         let isDiskWorking = test <= self.acceptor.durableWrite
-        if !self.isVoter {
-            self.voterChange.offerVote(
-                after: configuration.version, for: self.settings.requestTimeout, self.outbox)
-        }
+        if !self.isVoter { self.voterChange.offeredAfter = configuration.version }
         self.outbox.send(.prefetchStatus(attempt: attempt, isCaughtUp && isDiskWorking), to: host)
     }
 

@@ -38,8 +38,8 @@ struct VoterChangeTracker: Sendable {
     /// (M14).
     private var testWrites: [HostName: (attempt: UInt64, number: UInt64)] = [:]
 
-    /// The configuration in which this non-voter has last offered to vote in the next one (M22).
-    private var offer: (version: UInt64, untilNanoseconds: Int64)?
+    /// The version whose successor may name this non-voter, because it has offered to vote (M22).
+    var offeredAfter: UInt64?
 
     /// The local session and the configuration, each of which starts without any responses.
     struct Term: Equatable, Sendable {
@@ -88,15 +88,6 @@ struct VoterChangeTracker: Sendable {
 
     mutating func recordTestWrite(_ number: UInt64, for attempt: UInt64, of host: HostName) {
         self.testWrites[host] = (attempt, number)
-    }
-
-    /// Records that this host may become a voter through a proposal that takes at most `timeout`.
-    mutating func offerVote(after version: UInt64, for timeout: Duration, _ outbox: Outbox) {
-        self.offer = (version, outbox.deadline(after: Self.reportValidity + timeout))
-    }
-
-    func mayBecomeVoter(after version: UInt64?, _ outbox: Outbox) -> Bool {
-        self.offer.map { $0.version == version && !outbox.hasExpired($0.untilNanoseconds) } ?? false
     }
 
     // MARK: Eligibility

@@ -58,7 +58,8 @@ struct QuorumLossRecovery: Sendable {
     /// Discards all reports, because they refer to the previous configuration.
     mutating func discardReports() { self.reports = [:] }
 
-    mutating func start(_ collection: RowCollection, survivors: [HostName], _ outbox: inout Outbox) {
+    mutating func start(_ collection: RowCollection, survivors: [HostName], _ outbox: inout Outbox)
+    {
         var collection = collection
         for host in survivors { collection.requests[host] = (outbox.nextID(), nil) }
         self.collection = collection

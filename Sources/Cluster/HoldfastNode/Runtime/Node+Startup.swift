@@ -119,7 +119,7 @@ extension Node {
         }
         return DiskRollbackDetector.Context(
             configuration: configuration, nonVoters: nonVoters.map(\.host),
-            isRefused: self.isExcluded)
+            isRefused: self.isExcluded, hasSession: self.hasSessionFromGuard)
     }
 
     /// Immediately retries the operations that may have been waiting for the local vote.
@@ -130,6 +130,20 @@ extension Node {
         if self.antiEntropy.hasScanned || self.antiEntropy.isScanning { self.resyncCache() }
         self.readSession()
         self.sendHeartbeat()
+    }
+
+    /// Whether the guard had a session of this host when the agent connected, and still has it.
+    var hasSessionFromGuard: Bool {
+        self.session.guardLink?.hello.session != nil && self.localSessionID != nil
+    }
+
+    /// Ends the wait for absent members if the guard has kept this host's session (D4).
+    mutating func finishDiskCheckIfRestarted() {
+        guard let configuration = self.configuration,
+            self.rollbackDetector.startVotingIfVerified(
+                self.diskCheck(in: configuration), &self.outbox)
+        else { return }
+        self.didStartVoting()
     }
 
     mutating func retryWatermarkRequests() {

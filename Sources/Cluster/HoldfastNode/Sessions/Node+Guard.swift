@@ -64,6 +64,7 @@ extension Node {
         self.runs.removeAll()
         let outputs = self.session.handleHello(hello, self.configuration, &self.outbox)
         self.route(outputs)
+        self.finishDiskCheckIfRestarted()
     }
 
     /// Handles the loss of the connection to the guard.

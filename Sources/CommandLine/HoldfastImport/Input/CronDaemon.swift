@@ -37,7 +37,7 @@ struct CronDaemon {
             return "Debian's cron ignores a file whose last line has no newline"
         }
         return file.contentLines.first { !CrontabConverter.isWellFormed($0) }
-            .map { "Debian's cron ignores a whole file with a mistake, as in line \($0.number)" }
+            .map { "Debian's cron ignores a whole file with an error, as in line \($0.number)" }
     }
 
     private func isInSpool(_ path: String) -> Bool {

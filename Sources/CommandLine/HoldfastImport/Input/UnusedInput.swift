@@ -73,7 +73,7 @@ struct UnusedInput {
     }
 
     private static func includedNames(in file: InputText, _ context: ImportContext) -> [String] {
-        // The conversion reports the mistakes of a file.
+        // The conversion reports the errors of a file.
         SupervisordSection.parse(file, ImportContext(context.options))
             .filter { $0.kind == "include" }
             .flatMap { $0.settings["files"]?.value.words.prefix(64) ?? [] }

@@ -122,17 +122,19 @@ struct AmnesiaTests {
         }
     }
 
-    @Test("One response of two suffices after three requests to the other peer")
-    func votesWithOnePeerDown() throws {
+    @Test(
+        "One response of two suffices after three requests to the other peer, or under the same guard",
+        arguments: [(true, Int64(350_000_000)), (false, 2_000_000)])
+    func votesWithOnePeerDown(hasRebooted: Bool, nanoseconds: Int64) throws {
         var cluster = try TestCluster.serving()
         cluster.crashMachine(self.c)
-        cluster.crashAgent(self.a)
+        if hasRebooted { cluster.crashMachine(self.a) } else { cluster.crashAgent(self.a) }
         cluster.start(self.a)
         let startTime = cluster.nowNanoseconds
         let isVoting = cluster.run(
             until: { self.voteStatus($0, self.a) == .voting }, within: .seconds(2))
         #expect(isVoting)
-        #expect(cluster.nowNanoseconds - startTime == 350_000_000)
+        #expect(cluster.nowNanoseconds - startTime == nanoseconds)
     }
 
     @Test("All hosts vote again after they restart at the same time")

@@ -10,7 +10,7 @@ extension EndToEndTests {
             "setsid -f sh -c \"sleep 6; echo sent >>\(path)\""
         }
 
-        @Test("Every kind of work waits for its leftovers, and tells whoever waits for it")
+        @Test("Every kind of work waits for its leftovers, and tells the waiting command")
         func everyKind() throws {
             try Cluster.runFormed(.init(size: 1)) { cluster in
                 let directory = cluster.scratch.path

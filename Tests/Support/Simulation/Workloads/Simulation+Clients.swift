@@ -135,7 +135,8 @@ extension Simulation {
             "have \(voterCount) voters \(hosts.map(\.text).joined(separator: ", "))"
         case .rebalance: "balance the services"
         case .recover(_, _, .some): "release the hold"
-        case .recover(let lost, _, nil): "recover without \(lost.map(\.text).joined(separator: ", "))"
+        case .recover(let lost, _, nil):
+            "recover without \(lost.map(\.text).joined(separator: ", "))"
         case .restore(let rows, _): "restore \(rows.count) rows"
         case .backup: "back up"
         case .syncClock: "get the cluster time"
