@@ -29,31 +29,35 @@ package struct StoredRefusals: Hashable, Sendable {
     }
 }
 
-/// The fixed fields describe one removal, so that an earlier release stays stopped too.
+/// The fixed fields describe one removal. Without one, they name no cluster, and rc3 ignores them.
 extension StoredRefusals: StoredRecord {
+    private static let codec = ByteCodec<Self> { out, refusals in
+        out.write(refusals.cluster)
+        out.write(list: refusals.reasons.sorted { $0.key < $1.key }) {
+            $0.write($1.key.text)
+            $0.write($1.value.rawValue)
+        }
+    } read: { (input) throws(WireFormatError) in
+        let cluster = try input.identifier()
+        let list = try input.list(limit: Self.memberLimit) { (r) throws(WireFormatError) in
+            (try r.hostName(), try r.tag(Reason.self))
+        }
+        guard let refusals = Self(cluster: cluster, Dictionary(list, uniquingKeysWith: max)) else {
+            throw .unknown
+        }
+        return refusals
+    }
+
     private static let trailingFields: [OptionalFieldCodec<Self>] = [
         .init(
-            128,
-            ByteCodec<[HostName: Reason]> { out, reasons in
-                out.write(list: reasons.sorted { $0.key < $1.key }) {
-                    $0.write($1.key.text)
-                    $0.write($1.value.rawValue)
-                }
-            } read: { (input) throws(WireFormatError) in
-                let list = try input.list(limit: Self.memberLimit) { (r) throws(WireFormatError) in
-                    (try r.hostName(), try r.tag(Reason.self))
-                }
-                guard !list.isEmpty else { throw .unknown }
-                return Dictionary(list, uniquingKeysWith: max)
-            },
-            get: { $0.reasons.values.map(\.isRemoval) == [true] ? nil : $0.reasons },
-            set: { $0.reasons = $1 ?? $0.reasons })
+            128, Self.codec, get: { $0.reasons.values.map(\.isRemoval) == [true] ? nil : $0 },
+            set: { $0 = $1 ?? $0 })
     ]
 
     package var bytes: [UInt8] {
         var out = ByteWriter()
-        out.write(self.cluster)
         if let gravest = self.reasons.max(by: { ($0.value, $0.key) < ($1.value, $1.key) }) {
+            out.write(gravest.value.isRemoval ? self.cluster : ClusterID(high: 0, low: 0))
             out.write(gravest.key.text)
             out.write(gravest.value == .lost)
         }

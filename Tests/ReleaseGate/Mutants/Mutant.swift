@@ -649,6 +649,8 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case r13RestoreStartsNothing
     /// A release leaves the other voters of the cluster on hold in office.
     case r13ReleaseStopsVoters
+    /// Two hosts release a cluster on an external store at once.
+    case r13OneRelease
     /// A release waits only for the leases of the restored cluster.
     case r13OldLeasesExpire
     /// A host launches a claimed job even if the job's placement now excludes that host.

@@ -32,6 +32,9 @@ extension MutationTest {
         Self.onStore(.recovery, .v7OlderHeadIsMarked, violates: Self.lostRowInvariants),
         Self.onStore(.stores, .v7WatermarkIsStored, violates: [.lossIsNoticed]),
         Self.onStore(.stores, .v7HostsReportCommits, violates: [.lossIsNoticed]),
+        Self.onStore(
+            .recovery, .r13OneRelease,
+            violates: Self.lostRowInvariants.union([.liveness, .oneConfiguration])),
         Self.onStore(.recovery, .v10UploadIsMarked, violates: Self.lostRowInvariants),
         Self.onStore(.stores, .v11TimeoutExceedsSlowCommit, violates: [.storeIsHarmless]),
         Self.onStore(.stores, .v12PromisesAreRequested, violates: [.storeIsHarmless]),

@@ -108,7 +108,6 @@ final class RecoveryService {
                         exit: .configuration)))
         }
         self.check(without: hosts, pause: Self.restartTime, { completion(.failure($0)) }) { hold in
-            let staysOnHold = hold == nil && self.cache.health.isOnHold
             let survivors = self.cache.hosts.filter { !hosts.contains($0) && $0 != self.node.host }
             let request = NodeRequest.recover(lost: hosts, above: above, ending: hold)
             self.request(request, Self.recoverFailureSummary) { failure in
@@ -116,11 +115,13 @@ final class RecoveryService {
                 self.node.refresh(.recovery(hosts)) {
                     var document = self.context.membership("")
                     document.holds = self.holds
+                    let staysOnHold = self.cache.health.recovery?.isOnHold == true
+                    let base = self.cache.configuration?.origin?.base ?? .max
                     let delay = self.startDelay(ending: hold)
                     // Scripts use a released cluster at once.
                     let waits = hold != nil && delay < Self.maxQuorumWait / 2
                     self.wait(atMost: waits ? delay * 2 : .zero) {
-                        $0.status.quorum.isAvailable && $0.openSession != nil && waits
+                        $0.openSession?.epoch ?? 0 > base
                     } then: { isReady in
                         let wait = DurationFormat.format(
                             .seconds(Int(delay.inSeconds.rounded(.up))))
@@ -460,6 +461,14 @@ final class RecoveryService {
                 status: 409, summary: summary,
                 why: "\(host) is not lost: it responds\(address.isEmpty ? "" : " at \(address)")",
                 next: next + ". Nothing was changed", exit: .temporary)
+        }
+        if case .hasMajority = refusal, !self.cache.health.status.quorum.isAvailable {
+            return APIFailure(
+                status: 409, summary: summary,
+                why: "a majority of the voters is left, although too few of them vote",
+                next:
+                    "run 'holdfast status' on each of them, and follow its advice there. Nothing was changed",
+                exit: .temporary)
         }
         return self.context.failure(refusal, summary, creating: name)
     }

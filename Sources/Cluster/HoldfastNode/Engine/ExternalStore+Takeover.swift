@@ -65,9 +65,9 @@ extension ExternalStore {
             self.record(bytes == nil ? .empty : .foreign, &outbox)
             return []
         }
-        if self.isSalvagingIntactStore, context.isCollecting,
-            !hasAdvanced || context.isEndingHold, head.nonce != 0
-        {
+        // R13: a release replaces a living voter, but not the host of another release.
+        let isDue = context.isEndingHold ? head.cluster == configuration.cluster : !hasAdvanced
+        if self.isSalvagingIntactStore, context.isCollecting, isDue, head.nonce != 0 {
             self.mark(head, as: head.state == .diverged ? .diverged : .restored, outbox)
             return []
         }
@@ -416,7 +416,10 @@ extension ExternalStore {
         // V4: no commit changes the rows under this head, and a page from before it is stale.
         guard case .present(let head) = Stored<StoreHead>(page.head),
             self.ownership.map({ head.nonce == $0.head.nonce })
-                ?? (self.isSalvagingIntactStore ? head.nonce == 0 : head.state.isMarked)
+                ?? (self.isSalvagingIntactStore ? head.nonce == 0 : head.state.isMarked),
+            // R13: of two releases, only the one whose mark has succeeded continues.
+            // mutant r13OneRelease: true
+            !context.isEndingHold || head.voter == self.localVoter
         else {
             // One such page may only be stale.
             self.isConnectionSuspect = pending.failureCount > 2

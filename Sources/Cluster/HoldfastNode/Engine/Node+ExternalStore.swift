@@ -373,7 +373,8 @@ extension Node {
     ///
     /// Of incomplete ones, only those count that are newer than the best copy (R11).
     private mutating func salvage(_ rows: [RegisterRow], _ head: StoreHead, isComplete: Bool) {
-        guard isComplete || !self.recoverySources.isEmpty else {
+        // R13: a release has not asked the other hosts for their rows.
+        guard isComplete || !self.recoverySources.isEmpty && !self.recovery.isEndingHold else {
             return self.recovery.abort(.store(self.settings.engine, .mismatched), &self.outbox)
         }
         let mark = ReplicaFreshnessMark(version: head.version, floor: head.ceiling, time: self.wall)

@@ -76,7 +76,9 @@ extension Node {
     /// Stores the refusals, and stops or resumes the votes, heartbeats and launches of this host.
     mutating func updateExclusion() {
         guard let configuration = self.configuration else { return }
-        let hosts = self.hosts
+        // A removed voter stays listed until it is replaced, possibly by this host.
+        let hosts =
+            self.refusals.reasons.isEmpty ? [] : self.members.filter { !$0.isLeaving }.map(\.host)
         if let write = self.refusals.update(in: configuration.cluster, isMember: hosts.contains) {
             self.write([write], number: self.acceptor.nextWrite())
         }

@@ -34,7 +34,7 @@ extension Node {
         }
         guard let configuration = self.configuration, self.isCoordinator,
             self.quorumHistory.isAvailable, self.knowsPeerLiveness, self.voterChange.next == nil,
-            !self.recovery.isEndingHold
+            !self.recovery.isEndingHold, !self.isRecovering, !self.membership.isSealing
         else { return }
         var voters = self.plannedVoters(of: configuration)
         if voters == configuration.voters, !configuration.areVotersNamed,

@@ -58,6 +58,14 @@ extension Node {
         }
     }
 
+    static func isHeld(_ row: Accepted?) -> Bool {
+        switch Self.hold(in: row) {
+        case .present(let hold): hold.isActive
+        case .absent: false
+        case .unreadable: true
+        }
+    }
+
     /// Reads the hold, as every heartbeat does until the cluster is released.
     mutating func readHoldIfNeeded() {
         guard self.mayBeOnHold, let cluster = self.configuration?.cluster else { return }
@@ -66,18 +74,12 @@ extension Node {
 
     mutating func didReadHold(of cluster: ClusterID, _ outcome: RegisterChangeOutcome) {
         guard self.mayBeOnHold, cluster == self.configuration?.cluster else { return }
-        let stored: Stored<RestoreHold>
+        let isHeld: Bool
         switch outcome {
-        case .chosen(let row): stored = Self.hold(in: row)
-        case .refused(.identity, nil): stored = .absent
+        case .chosen(let row): isHeld = Self.isHeld(row)
+        case .refused(.identity, nil): isHeld = false
         case .refused, .unknown, .notProposed: return
         }
-        let isHeld =
-            switch stored {
-            case .present(let hold): hold.isActive
-            case .absent: false
-            case .unreadable: true
-            }
         self.holdReading = HoldReading(cluster: cluster, isHeld: isHeld)
         guard !isHeld else { return }
         self.placementVersion += 1

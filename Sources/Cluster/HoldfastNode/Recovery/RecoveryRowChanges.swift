@@ -62,6 +62,11 @@ package struct RecoveryPreviewSnapshot: Sendable {
     /// A record that this release cannot read, and which therefore prevents a recovery (P20).
     package var unreadableRegister: RegisterID? { self.acceptor.unreadableRegister }
 
+    /// Whether the rows are those of a restored cluster that has not been released (R13).
+    package var isOnHold: Bool {
+        Node.isHeld(self.acceptor.read(RestoreHold.entry.register).accepted)
+    }
+
     /// Computes the base counter of a recovery (R7).
     ///
     /// The work grows with the number of rows.

@@ -59,6 +59,7 @@ extension EndToEndTests {
                     "holdfast recover --name test --above \(1 << 60)", at: joiner,
                     prints: "Released test. Jobs start now")
                 _ = try cluster.waitUntilRunning("web", above: 1 << 60, at: new)
+                try cluster.expectCommand("holdfast queue retry q --state held", at: new)
                 try cluster.retryUntilSuccess(
                     "for kind in web tick task; do grep \"$kind h[23]\" log || exit; done; holdfast status",
                     at: new)
@@ -68,6 +69,35 @@ extension EndToEndTests {
                     "cp b saved && holdfast backup b && cmp saved b.old-* && ! cmp -s saved b",
                     at: new
                 )
+            }
+        }
+
+        @Test("R13: Of several releases at once one succeeds, and the cluster gets its voters back")
+        func concurrentReleases() throws {
+            try Cluster.run(Self.builtin) { cluster in
+                let first = try cluster.startUnjoined()
+                try cluster.waitUntilServing([first])
+                try cluster.apply("  web: {command: [sleep, infinity]}")
+                try cluster.expectCommand("holdfast backup b && holdfast leave --destroy test")
+                try cluster.retryUntilSuccess("holdfast init again --from b")
+                for host in cluster.hosts.dropFirst() { try host.join(first) }
+                func awaitVoters() throws {
+                    try MonotonicClock.wait(30, until: "three voters") {
+                        try first.api.send(.listVoters).voters.count == 3
+                    }
+                }
+                try awaitVoters()
+                try cluster.waitUntilServing()
+                let releases = cluster.hosts.dropFirst().map {
+                    "(export HOLDFAST_SOCKET=\($0.socket); holdfast recover --name again && "
+                        + "holdfast whereis web && echo done >> results) &"
+                }
+                try cluster.expectCommand(releases.joined() + " wait; test $(wc -l < results) = 1")
+                try cluster.waitUntilServing()
+                try awaitVoters()
+                for host in cluster.hosts {
+                    try cluster.retryUntilSuccess("holdfast status", at: host)
+                }
             }
         }
 

@@ -186,7 +186,8 @@ extension Simulation {
         if commit.deletesAllRows { self.store.uploadedRows = [] }
         guard !head.state.isMarked else {
             self.store.uploadedRows += commit.puts
-            if self.store.generation == 0, previous?.checksum != nil {
+            let isRelease = head.nonce == 0 && self.isOnHold
+            if self.store.generation == 0, previous?.checksum != nil, !isRelease {
                 self.checker.fail(.defect, "an intact store is marked")
             }
             return

@@ -105,6 +105,8 @@ extension Simulation {
     ) {
         guard (self.checker.recovery.cluster ?? state.cluster) == state.cluster else { return }
         for (register, expected) in state.records.sorted(by: { $0.key < $1.key }) {
+            // R13: a release deletes the hold.
+            if register == RestoreHold.entry.register, self.recovery.isBusy { continue }
             if let row = self.hosts[host].disk.durable.registers[register] {
                 if row.ballot >= expected.ballot { continue }
                 // The replica may keep an older tombstone of a register that was deleted again and

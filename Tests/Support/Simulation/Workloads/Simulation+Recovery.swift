@@ -289,7 +289,7 @@ extension Simulation {
 
     // MARK: init --from
 
-    private var isOnHold: Bool { self.chosenEntry(RestoreHold.entry)?.value != nil }
+    var isOnHold: Bool { self.chosenEntry(RestoreHold.entry)?.value != nil }
 
     /// Returns the hold that `recover` would end on a host.
     func hold(on host: Int) -> RestoreHold? {
@@ -317,6 +317,9 @@ extension Simulation {
         let above = knowsTokens ? self.checker.recovery.highestCounter : nil
         self.recovery.request = self.submit(
             .recover(lost: [], above: above, ending: self.hold(on: host)), on: host)
+        guard self.random.chance(0.3) else { return }
+        let rival = self.random.below(self.hosts.count)
+        _ = self.submit(.recover(lost: [], above: above, ending: self.hold(on: rival)), on: rival)
     }
 
     /// Checks that no job starts during a hold (I81).
