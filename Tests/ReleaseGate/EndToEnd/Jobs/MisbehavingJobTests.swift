@@ -118,7 +118,7 @@ extension EndToEndTests {
             try Cluster.runFormed(Cluster.Options(size: 1)) { cluster in
                 let readyFile = cluster.scratch.path + "/mark"
                 try cluster.apply(
-                    "  leaver: {shell: 'setsid sleep 1000 & exit 5', restart: never, env: {MARK: \(readyFile)}}\n"
+                    "  leaver: {shell: 'setsid sleep 1000 & exit 5', restart: never, leftovers: stop, env: {MARK: \(readyFile)}}\n"
                 )
                 let after = try cluster.wait("leaver", for: .finished)
                 try #require(after.last?.exitReason == .exited)

@@ -111,7 +111,7 @@ extension EndToEndTests {
                         slow: {shell: sleep 1000, ready: {notify: true, timeout: 1s}, restart: never},
                          sick: {shell: sleep 1000, restart: never, on_failure: 'cat > mail',
                           health: {command: 'mkdir passed 2>&- || ! echo no database', interval: 200ms, retries: 2}},
-                         forks: {shell: 'setsid sleep 1000 &', restart: never},
+                         forks: {shell: 'setsid sleep 1000 &', restart: on-host-loss},
                          stubborn: {shell: 'trap : TERM; \(Self.loop)', stop: {grace: 200ms}},
                          tick: {shell: id, pre_start: 'false', schedule: {every: 1s}}
                         """, "--no-wait"))

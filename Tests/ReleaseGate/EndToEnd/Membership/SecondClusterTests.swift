@@ -90,7 +90,7 @@ extension EndToEndTests {
                 try cluster.waitUntilServing()
                 let releases = cluster.hosts.dropFirst().map {
                     "(export HOLDFAST_SOCKET=\($0.socket); holdfast recover --name again && "
-                        + "holdfast whereis web && echo done >> results) &"
+                        + "holdfast whereis web --timeout 3s && echo done >> results) &"
                 }
                 try cluster.expectCommand(releases.joined() + " wait; test $(wc -l < results) = 1")
                 try cluster.waitUntilServing()

@@ -298,7 +298,7 @@ extension EndToEndTests {
                 let run = try cluster.waitUntilRunning("web")
                 for host in cluster.hosts.prefix(size / 2 + 1) {
                     try cluster.expectCommand("holdfast kv put --replace precious \(host.name)")
-                    try Self.run("rm -r data/*", on: host, cluster)
+                    try Self.run("rm -rf data/*", on: host, cluster)
                     try cluster.retryUntilSuccess("holdfast status | grep 'was deleted'", at: host)
                     // The report reaches the other hosts within a second.
                     MonotonicClock.sleep(1)

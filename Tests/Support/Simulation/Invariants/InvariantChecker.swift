@@ -195,6 +195,8 @@ struct InvariantChecker: Sendable {
 
     // MARK: Registers
 
+    mutating func forgetProposals(of register: RegisterID) { self.proposed[register] = nil }
+
     /// Records a proposed value, and checks that its ballot has no other value (I3).
     mutating func recordProposal(_ register: RegisterID, _ accepted: Accepted) {
         if let existing = self.proposed[register]?[accepted.ballot] {

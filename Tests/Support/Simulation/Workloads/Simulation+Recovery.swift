@@ -348,6 +348,8 @@ extension Simulation {
         {
             host = pending.host
         } else {
+            // An interrupted attempt has formed no cluster, and the next one may get the same base.
+            self.checker.forgetProposals(of: RestoreHold.entry.register)
             let stored = self.drawRestoreFromStore(on: host)
             requests = stored ?? self.drawRestore()
             if stored == nil { self.store.restore(.init()) }
