@@ -27,7 +27,7 @@ extension RecoveryService {
         }
     }
 
-    /// Dials the hosts of the old cluster, and again after `pause`. Fails if one of them answers.
+    /// Dials the hosts of the old cluster now and after `pause`, and fails if one of them answers.
     func checkOldHosts(
         _ hold: RestoreHold, againAfter pause: Duration?, _ body: @escaping (APIFailure?) -> Void
     ) {

@@ -35,7 +35,7 @@ extension Simulation {
         self.part(from: [copy])
     }
 
-    /// Resets a machine, and loses a member that has just refused it. An operator then takes the way out.
+    /// Resets a machine, loses a member that has just refused it, and takes the way out.
     mutating func loseRefuser() {
         let host = self.random.below(self.hosts.count)
         let others = self.voters.filter { $0 != host }
