@@ -202,18 +202,19 @@ static long restore_limits(const struct holdfast_launch *plan) {
 }
 
 /*
- * Makes the kernel kill the child at the deadline, with a timer that execve(2) deletes. This ends
- * most file system waits, but not one for a request that a FUSE server has already read.
+ * Makes the kernel kill the child at the deadline, and returns the timer or -1. This ends most file
+ * system waits, but not one for a request that a FUSE server has already read.
  */
-static void arm_deadline(const struct holdfast_launch *plan) {
+static int arm_deadline(const struct holdfast_launch *plan) {
     struct sigevent event = {.sigev_notify = SIGEV_SIGNAL, .sigev_signo = SIGKILL};
     struct itimerspec when = {
         .it_value = {
             .tv_sec = plan->deadline_boot / 1000000000,
             .tv_nsec = plan->deadline_boot % 1000000000}};
     int timer;
-    if (call(SYS_timer_create, CLOCK_BOOTTIME, (long)&event, (long)&timer, 0, 0) < 0) return;
+    if (call(SYS_timer_create, CLOCK_BOOTTIME, (long)&event, (long)&timer, 0, 0) < 0) return -1;
     call(SYS_timer_settime, timer, TIMER_ABSTIME, (long)&when, 0, 0);
+    return timer;
 }
 
 static long set_groups(const struct holdfast_launch *plan) {
@@ -486,8 +487,10 @@ static int prepare_job(struct holdfast_launch *plan, char *program) {
     /* Change directory as the job's user, so that this user's permissions apply. */
     begin_step(plan, HOLDFAST_STEP_DIRECTORY, -ETIMEDOUT);
     int status = enter_directory(plan);
-    if (status != 0 || !(has_rules(plan) || plan->needs_root_control)) return status;
+    if (status != 0) return status;
     begin_step(plan, HOLDFAST_STEP_EXECUTE, -ETIMEDOUT);
+    /* The exec has no deadline, so a file system that hangs must be met here. */
+    call(SYS_faccessat, AT_FDCWD, (long)plan->executable, X_OK, 0, 0);
     status = has_rules(plan) ? check_program(plan, program) : 0;
     return status != 0 ? status : check_root_control(plan);
 }
@@ -533,7 +536,7 @@ static int run_child(struct holdfast_launch *plan, pid_t parent) {
     }
     /* From here on, a kill means that the deadline passed, unless a later step says otherwise. */
     begin_step(plan, HOLDFAST_STEP_DEADLINE, 0);
-    arm_deadline(plan);
+    int timer = arm_deadline(plan);
     char program[PATH_MAX];
     int status = has_runner(plan) ? prepare_runner(plan) : prepare_job(plan, program);
     if (status != 0) return status;
@@ -543,6 +546,8 @@ static int run_child(struct holdfast_launch *plan, pid_t parent) {
     /* Set the attributes late, because `nice` can delay all remaining steps. */
     status = set_attributes(plan);
     if (status != 0) return status;
+    /* A kill after the last report could not be told from the end of a program that has run. */
+    call(SYS_timer_delete, timer, 0, 0, 0, 0);
     /* Check the deadline again as late as possible, after every step that can be slow (G5). */
     if (nanoseconds(CLOCK_BOOTTIME) >= plan->deadline_boot
         || nanoseconds(CLOCK_MONOTONIC_RAW) >= plan->deadline_raw || was_disrupted(plan)) {

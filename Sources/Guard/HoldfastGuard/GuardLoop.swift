@@ -73,6 +73,8 @@ final class GuardLoop {
     /// The log pipes and connections that `closeRetiredDescriptors` has not closed yet.
     var retiredDescriptors: [OwnedDescriptor] = []
     var launchCount: UInt32 = 0
+    /// When the starting children were last checked for being blocked.
+    var launchesCheckedAt = Clocks.read()
     var floating = FloatingAddressState()
     /// The attachment requests that are waiting for a helper process.
     var preparations = PendingProcessAttachments()
@@ -181,6 +183,7 @@ final class GuardLoop {
             self.attachedTrees.invalidateScan()
             self.checkVMClock()
             self.enforce()
+            self.startQueuedLaunches()
             self.strategy.continueScan()
             self.attachedTrees.continueScan()
             if self.hasUnreapedOrphans { self.reapOrphans() }
@@ -251,6 +254,11 @@ final class GuardLoop {
         if self.strategy.isScanning || self.attachedTrees.isScanning || self.hasUnreapedOrphans {
             wait = min(wait ?? Self.scanSliceDelay, Self.scanSliceDelay)
         }
+        if self.machine.hasQueuedLaunches {
+            let isDue = self.machine.isLaunchDue(at: Clocks.read())
+            let limit = isDue ? Duration.zero : Self.blockedLaunchCheckInterval
+            wait = min(wait ?? limit, limit)
+        }
         self.timer.set(wait)
     }
 
@@ -264,7 +272,7 @@ final class GuardLoop {
     private func checkTimeouts() {
         guard let due = self.nextTimeoutCheck, Clocks.read().hasReached(due) else { return }
         self.nextTimeoutCheck = nil
-        self.reportStuckLaunches()
+        self.logStuckLaunches()
         self.expirePreparations()
         self.expireLookups()
         self.resumeThrottledRunners()

@@ -8,6 +8,10 @@ package enum GuardEvent: Hashable, Sendable {
     case agentConnected
     /// A request from the newest agent.
     case request(GuardRequest)
+    /// The event loop has time for the next queued launch.
+    case launchTurn
+    /// A child waits for something other than the CPU before its exec, so it delays no other launch.
+    case launchBlocked(slot: Int)
     /// The process of a launch was forked and has not executed its command yet (G12).
     ///
     /// From now on it is signaled, frozen and killed like any run. `launched`, `launchFailed` or
@@ -19,7 +23,7 @@ package enum GuardEvent: Hashable, Sendable {
     ///
     /// The process was never created, or is gone.
     case launchFailed(slot: Int, LaunchStep, errorNumber: Int32)
-    /// The result of `GuardEffect.launch` when the deadline passed before the exec (G5).
+    /// The result of `GuardEffect.launch` when the deadline or the guard ended the child before its exec (G5).
     case launchTooLate(slot: Int)
     /// The main process of a run was reaped.
     ///

@@ -100,6 +100,10 @@ package struct GuardStateMachine: Hashable, Sendable {
     /// The number of attachments that hold a lock or are being granted one.
     var heldCount = 0
     var exits = UnacknowledgedExits()
+    /// The launches that wait for their turn, oldest first.
+    var queuedLaunches: [LaunchSpec] = []
+    /// The number of children that may be starting at once.
+    package var launchLimit = Limits.concurrentLaunchCount
     package internal(set) var agentNumber: UInt64 = 0
     var shutdownState = ShutdownState.notRequested
     /// Whether the kernel timer is armed once all returned effects have been executed (G4).
@@ -120,9 +124,10 @@ package struct GuardStateMachine: Hashable, Sendable {
 
     /// The number of runs and attachments that the lease deadline applies to.
     package var liveCount: Int { self.slotsByKey.count + self.heldCount }
-    /// The number of runs, attachments and unacknowledged exits, which all count toward `runLimit`.
+    /// The number of runs, attachments, unacknowledged exits and queued launches, which `runLimit` bounds.
     var usedCapacity: Int {
         self.slotsByKey.count + self.slotsByNonce.count + self.exits.entries.count
+            + self.queuedLaunches.count
     }
     /// The text of `GuardHello.cgroupFailure`, of at most `Limits.runMessageBytes`.
     package var cgroupFailure: String?
@@ -165,6 +170,8 @@ package struct GuardStateMachine: Hashable, Sendable {
         switch event {
         case .agentConnected: self.handleAgentConnected()
         case .request(let request): self.receive(request, at: now)
+        case .launchTurn: self.launchNext(at: now)
+        case .launchBlocked(let slot): self.handleLaunchBlocked(slot)
         case .forked(let slot, let processID): self.handleForked(slot, processID)
         case .launched(let slot, let processID): self.handleLaunched(slot, processID, at: now)
         case .launchFailed(let slot, let step, let errorNumber):
@@ -201,6 +208,7 @@ package struct GuardStateMachine: Hashable, Sendable {
     /// attachments to it.
     private mutating func handleAgentConnected() -> [GuardEffect] {
         self.agentNumber += 1
+        self.queuedLaunches = []
         guard !self.isVMClone else { return [.disconnectAgent] }
         let live = self.runs.compactMap { run in run?.attachment == nil ? run : nil }
             .sorted { left, right in left.name < right.name }

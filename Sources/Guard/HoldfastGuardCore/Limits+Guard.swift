@@ -14,6 +14,10 @@ extension Limits {
     ///
     /// The agent can repeat a revocation that was dropped.
     package static let waitingRevocationCount = 16
+    /// The maximum number of children that need the CPU between their fork and their exec.
+    ///
+    /// One thread forks them all, so more of them would be no faster on a host with many cores.
+    package static let concurrentLaunchCount = 16
     /// The maximum duration in a frame: 2^61 ns, or about 73 years.
     ///
     /// Adding it to a clock reading cannot overflow, so arithmetic on untrusted input never traps.

@@ -51,6 +51,7 @@ struct SimulatedGuard {
     mutating func receive(_ event: GuardEvent) {
         for effect in self.machine.receive(event, at: self.now) { self.perform(effect) }
         self.enforce()
+        if self.machine.isLaunchDue(at: self.now) { self.receive(.launchTurn) }
     }
 
     mutating func request(_ request: GuardRequest) {

@@ -138,17 +138,17 @@ struct ChildLauncherTests {
                 Clocks.read().holderElapsed(since: start), below: .seconds(6), "the launch")
             spec = Self.spec("")
             spec.executable = "\(directory)/command"
-            // The program of a job of root is checked before the exec (G25).
             #expect(throws: ChildLauncher.Failure.step(.execute, errorNumber: ETIMEDOUT)) {
                 try self.launcher.launch(
                     spec, in: .inherited, output: self.pipe.writing,
                     before: Clocks.read().advanced(by: .seconds(2)))
             }
             spec.userID = 2
-            let child = try self.launcher.launch(
-                spec, in: .inherited, output: self.pipe.writing,
-                before: Clocks.read().advanced(by: .seconds(2)))
-            #expect(ChildReaper.waitAndReap(child.pidfd) == .signaled(9, dumpedCore: false))
+            #expect(throws: ChildLauncher.Failure.step(.execute, errorNumber: ETIMEDOUT)) {
+                try self.launcher.launch(
+                    spec, in: .inherited, output: self.pipe.writing,
+                    before: Clocks.read().advanced(by: .seconds(2)))
+            }
         }
     }
 

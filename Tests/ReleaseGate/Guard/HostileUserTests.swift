@@ -71,7 +71,7 @@ struct HostileUserTests: GuardSuite {
         }
     }
 
-    @Test("G12: A launch that is stuck beyond its deadline is logged and reported")
+    @Test("G12: A launch that is stuck beyond its deadline is logged, and never counts as started")
     func overdueLaunchIsReported() throws {
         try self.withGuard { harness, agent in
             let hung = try HungFileSystem(in: harness.directory)
@@ -82,8 +82,29 @@ struct HostileUserTests: GuardSuite {
             try agent.send(.launch(stuck))
             try agent.renew(sequence: 2)
             try hung.receiveRequest()
-            #expect(try Processes.exists(agent.processID(of: stuck.name)))
-            #expect(harness.log.contains("a job is stuck starting"))
+            #expect(waitUntil { harness.log.contains("a job is stuck starting") })
+            hung.unmount()
+            let step = try agent.find { report in
+                if case .launchFailed(_, let step, _) = report { step } else { nil }
+            }
+            #expect(step == .directory)
+            #expect(agent.count { if case .launched = $0 { true } else { false } } == 0)
+        }
+    }
+
+    @Test("G12: More stuck launches than may start at once delay no other job")
+    func stuckLaunchesLeaveTheQueue() throws {
+        try self.withGuard { harness, agent in
+            let hung = try HungFileSystem(in: harness.directory)
+            defer { hung.unmount() }
+            try agent.startSession()
+            for number in 0..<3 * Limits.concurrentLaunchCount {
+                var stuck = LaunchSpecs.shell("stuck\(number)", "true")
+                stuck.directory = hung.path + "/directory"
+                try agent.send(.launch(stuck))
+            }
+            try Self.expectGuardIsServing(agent)
+            #expect(agent.count { if case .launchFailed = $0 { true } else { false } } == 0)
         }
     }
 

@@ -41,7 +41,7 @@ struct DeploymentWait: Sendable {
         {
             // A job that never becomes ready would otherwise make progress forever.
             if last.status == .failed, elapsed >= Self.defaultLimit { return true }
-            if last.status != .failed { self.progressAt = now }
+            if last.status != .failed, last.termination != .neverStarted { self.progressAt = now }
         }
         return now.voterElapsed(since: self.progressAt) >= Self.defaultLimit
             || elapsed >= Self.ceiling + (record?.job?.spec.readinessLimit ?? .zero)
@@ -119,6 +119,7 @@ extension DeploymentScan {
         let progress = isQueued ? .unbounded : self.progress(job.key, record)
         let reason =
             unmet?.text ?? (hasHost ? nil : self.cache.noHostReason(spec.placement))
+            ?? (last?.termination == .neverStarted ? last?.explanation : nil)
             ?? (record.holder?.isReady == false ? spec.readinessText : nil)
         guard self.hasExpired(job.key, record, progress, row) else {
             return self.wait("\(job.key) to start" + (reason.map { " (\($0))" } ?? ""))

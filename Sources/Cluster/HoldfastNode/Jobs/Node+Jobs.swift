@@ -407,7 +407,8 @@ extension Node {
         if reason.utf8.count > Self.maximumReasonBytes { truncated += "…" }
         var how = RunOutcome.Termination.refused(truncated)
         if isTransient, let key = try? Key(name.key),
-            self.learner.keys[key]?.record.job?.spec.restart.condition.coversExits == false
+            let spec = self.learner.keys[key]?.record.job?.spec,
+            spec.schedule != nil || !spec.restart.condition.coversExits
         {
             self.outbox.logEvent(
                 .warning, key: key, host: self.settings.host, token: name.token,

@@ -177,8 +177,11 @@ package struct Runs: Hashable, Sendable {
         switch run.phase {
         case .ended: return self.free(key)
         case .launching:
-            // A stop request could overtake the launch. The key is reconciled again when the guard
-            // responds.
+            // The request is lost if it overtakes the launch, so it is repeated until the guard responds.
+            if record.job?.generation != holder.generation || !record.shouldRun {
+                let name = RunID(key: key.text, token: run.token)
+                outbox.add(.sendToGuard(.stop(name, immediately: false)))
+            }
             return []
         case .running:
             let job = record.job?.generation == holder.generation ? record.job : nil

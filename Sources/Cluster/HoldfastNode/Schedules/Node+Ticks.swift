@@ -462,8 +462,9 @@ extension Node {
             return
         }
         guard !self.outbox.timers.isSet(timer) else { return }
-        let started =
-            (run?.token == record.token ? run?.startedAt : record.holder?.since) ?? self.wall
+        // The time between the claim and the exec does not count.
+        let launchedAt = record.holder?.phase == .starting ? nil : record.holder?.since
+        let started = (run?.token == record.token ? run?.startedAt : launchedAt) ?? self.wall
         let elapsed = Duration.milliseconds(
             max(0, self.wall.milliseconds - started.milliseconds))
         self.outbox.setTimer(timer, after: max(.zero, limit - elapsed))

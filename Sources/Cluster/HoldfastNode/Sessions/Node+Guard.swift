@@ -18,6 +18,16 @@ extension Node {
             self.route(outputs)
         case .refused(let name, let reason):
             self.runDidEnd(name, Self.runExit(of: reason, at: self.wall))
+        case .launchFailed(let name, let step, LaunchStep.timeoutErrorNumber):
+            // A busy host and a hung file system look alike, and neither is a fault of the job.
+            self.runDidEnd(
+                name,
+                KeyRecordChange.ExitReport(
+                    termination: .neverStarted, cause: .spontaneous, endedAt: self.wall,
+                    duration: .zero,
+                    details: RunDetails(
+                        message: "could not \(step) in time; the host may be overloaded, "
+                            + "or a file system may be hanging")))
         case .launchFailed(let name, let step, let errorNumber):
             // Other hosts do not know this host's default user.
             let user = step == .directory ? self.settings.defaultJobUser : nil

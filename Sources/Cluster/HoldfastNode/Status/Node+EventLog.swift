@@ -126,7 +126,7 @@ extension Node {
                     + ": " + ErrnoText.text(errorNumber)
             case .refused(let reason): "failed to start: \(reason)"
             case .lost: "lost because its host failed or did not renew its lease in time"
-            case .neverStarted where last.cause == .spontaneous:
+            case .neverStarted where last.cause == .spontaneous && last.explanation == nil:
                 "not started: the guard has a newer or still active run of this job"
             case .neverStarted: "assigned to a host but never started"
             }

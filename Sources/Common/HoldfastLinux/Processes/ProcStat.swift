@@ -73,6 +73,15 @@ package struct ProcStat: Hashable, Sendable {
         return UInt8(bitPattern: process.state) == UInt8(ascii: "D")
     }
 
+    /// Returns whether a process is executing or waits for the CPU (state `R`).
+    ///
+    /// It never blocks.
+    package static func isRunnable(_ processID: Int32) -> Bool {
+        var process = holdfast_process()
+        guard holdfast_read_state(processID, &process) == 0 else { return false }
+        return UInt8(bitPattern: process.state) == UInt8(ascii: "R")
+    }
+
     /// Returns the name of a process (`comm`), which has at most 15 bytes, or `nil` if the process
     /// is gone.
     package static func name(_ processID: Int32) -> String? {

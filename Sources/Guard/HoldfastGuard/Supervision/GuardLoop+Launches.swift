@@ -2,11 +2,34 @@ import HoldfastCore
 import HoldfastGuardCore
 import HoldfastLinux
 
-/// Collects the results of launches, which arrive asynchronously (G12).
+/// Starts queued launches and collects their results, which only the child's report decides (G12).
 extension GuardLoop {
     /// How long after its launch deadline a child that has neither executed nor exited counts as
     /// stuck.
     private static let launchGrace = Duration.milliseconds(500)
+    /// How often the children that keep a launch in the queue are checked for being blocked.
+    static let blockedLaunchCheckInterval = Duration.milliseconds(50)
+
+    /// Starts the queued launches that are due, with one step for each.
+    func startQueuedLaunches() {
+        guard self.machine.hasQueuedLaunches else { return }
+        let now = Clocks.read()
+        if now.holderElapsed(since: self.launchesCheckedAt) >= Self.blockedLaunchCheckInterval {
+            self.launchesCheckedAt = now
+            for slot in self.children.indices where self.children[slot]?.launch != nil {
+                guard let pid = self.children[slot]?.processID, !ProcStat.isRunnable(pid) else {
+                    continue
+                }
+                self.perform(self.machine.receive(.launchBlocked(slot: slot), at: now))
+            }
+        }
+        for _ in 0..<Limits.concurrentLaunchCount {
+            guard self.machine.isLaunchDue(at: Clocks.read()) else { return }
+            self.checkVMClock()
+            self.perform(self.machine.receive(.launchTurn, at: Clocks.read()))
+            self.enforce()
+        }
+    }
 
     /// Returns the state machine event for a failed launch.
     static func event(for failure: ChildLauncher.Failure, _ slot: Int) -> GuardEvent {
@@ -35,32 +58,34 @@ extension GuardLoop {
         switch ChildLauncher.progress(of: launch.reportSocket) {
         case .executing: self.reportLaunched(child, slot)
         case _ where !hasExited: return
-        // The guard stopped the child, so report it like any other stopped run.
-        case .preparing where child.isKilled || child.wasSignaled: self.reportLaunched(child, slot)
+        case .preparing(let failure)
+        where (child.isKilled || child.wasSignaled)
+            && (failure == .killedAtClone || !Clocks.read().hasReached(launch.deadline)):
+            // The guard has ended the child, so its step is not at fault.
+            self.perform(self.machine.receive(.launchTooLate(slot: slot), at: Clocks.read()))
         case .preparing(let failure), .failed(let failure):
             if failure == .killedAtClone { _ = self.strategy.enablePlacementFallback() }
             self.perform(self.machine.receive(Self.event(for: failure, slot), at: Clocks.read()))
         }
     }
 
-    /// Reports children that are stuck before their exec as launched, so that the agent can list
-    /// and stop their runs.
+    /// Logs each child that is blocked before its exec and has outlived its deadline.
     ///
-    /// The child's own timer has already killed it, but its run lasts until the process is gone
-    /// (G11).
-    func reportStuckLaunches() {
+    /// Its run lasts until the process is gone (G11).
+    func logStuckLaunches() {
         let now = Clocks.read()
-        for slot in self.children.indices {
+        for slot in self.children.indices where self.children[slot]?.launch?.isLogged == false {
             guard let child = self.child(slot), let launch = child.launch else { continue }
-            guard now.hasReached(launch.deadline.advanced(by: Self.launchGrace)) else {
+            guard now.hasReached(launch.deadline.advanced(by: Self.launchGrace)),
+                !ProcStat.isRunnable(child.processID)
+            else {
                 self.scheduleTimeoutCheck()
                 continue
             }
+            self.children[slot]?.launch?.isLogged = true
             GuardLog.write(
                 "a job is stuck starting; check the file systems of its directory and program",
                 ["key": child.name.key, "pid": "\(child.processID)"])
-            self.poller.remove(launch.reportSocket.rawValue ?? -1)
-            self.reportLaunched(child, slot)
         }
     }
 

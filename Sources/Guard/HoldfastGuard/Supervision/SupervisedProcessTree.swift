@@ -60,8 +60,10 @@ struct SupervisedProcessTree {
         ///
         /// See `ChildLauncher.progress(of:)`.
         let reportSocket: OwnedDescriptor
-        /// When the child's own timer kills it, unless it has executed its command by then.
+        /// When the child's own timer kills it, unless it has called execve(2) by then.
         let deadline: ClockReading
+        /// Whether the log says that the child is stuck.
+        var isLogged = false
     }
 
     /// The connection to the run's runner, or `nil` if there is none or it has closed.

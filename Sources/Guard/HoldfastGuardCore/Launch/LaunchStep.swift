@@ -46,6 +46,9 @@ package struct LaunchStep: RawRepresentable, Hashable, Sendable {
         }
     }
 
+    /// The error of a step during which the launch's deadline has passed (`ETIMEDOUT`).
+    package static let timeoutErrorNumber: Int32 = 110
+
     private static let attributeBase: UInt8 = 128
 
     private init(_ number: UInt8) {

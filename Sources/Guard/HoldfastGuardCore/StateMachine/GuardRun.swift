@@ -48,6 +48,8 @@ struct GuardRun: Hashable, Sendable {
     var processID: Int32 = 0
     /// Whether the process has been forked and the result of the launch is still unknown.
     var isStarting = false
+    /// Whether the process was seen waiting in the kernel while it was starting.
+    var isBlocked = false
     var launchedAt: ClockReading
     var stopState = StopState.notRequested
     var freezeState = FreezeState.running
@@ -114,6 +116,9 @@ struct GuardRun: Hashable, Sendable {
         case .running, .freezing: self.isWaitingAttachment || self.isUncontained
         }
     }
+
+    /// Whether the run counts toward `GuardStateMachine.launchLimit`.
+    var competesForLaunch: Bool { self.isStarting && !self.isBlocked }
 
     var hasMainExited: Bool { self.attachment?.hasExited ?? (self.mainExit != nil) }
 

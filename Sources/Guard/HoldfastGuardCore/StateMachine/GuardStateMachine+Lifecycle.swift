@@ -13,6 +13,7 @@ extension GuardStateMachine {
     ) -> [GuardEffect] {
         guard let run = self.run(in: slot), run.processID == 0 || run.isStarting else { return [] }
         self.runs[slot]?.isStarting = false
+        self.runs[slot]?.isBlocked = false
         self.runs[slot]?.processID = processID
         self.runs[slot]?.launchedAt = now
         return [.report(.launched(run.name, processID: processID))]
@@ -199,6 +200,7 @@ extension GuardStateMachine {
         guard self.shutdownState == .notRequested else { return [] }
         self.shutdownState = .stopping
         var effects: [GuardEffect] = [.report(.shuttingDown)]
+        effects += self.refuseQueuedLaunches(.shuttingDown)
         for slot in self.runs.indices where self.runs[slot]?.isWaitingAttachment == true {
             effects += self.removeAttachment(slot, .guardShutdown)
         }

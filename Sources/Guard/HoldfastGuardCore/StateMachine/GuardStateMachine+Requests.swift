@@ -124,8 +124,8 @@ extension GuardStateMachine {
         self.isVMClone ? [.disconnectAgent] : self.launch(spec, isAllowed: false, at: now)
     }
 
-    private mutating func launch(
-        _ spec: LaunchSpec, isAllowed: Bool = true, at now: ClockReading
+    mutating func launch(
+        _ spec: LaunchSpec, isAllowed: Bool = true, mayQueue: Bool = true, at now: ClockReading
     ) -> [GuardEffect] {
         // A duplicate request gets the current state of its run. A run is never launched twice.
         if let end = self.exits[spec.name] { return [.report(.exited(spec.name, end))] }
@@ -135,6 +135,11 @@ extension GuardStateMachine {
             return run.reports
         }
         let refusal = self.refusal(of: spec, at: now) ?? (isAllowed ? nil : .userNotAllowed)
+        // mutant g12BurstQueues: false
+        if refusal == nil, mayQueue, self.hasQueuedLaunches || !self.hasRoomToLaunch {
+            self.queuedLaunches.append(spec)
+            return []
+        }
         // The token is used up whether the launch succeeds, fails or is rejected (C8).
         self.tokens.markUsed(spec.name)
         if let refusal {
@@ -196,7 +201,7 @@ extension GuardStateMachine {
     ) -> [GuardEffect] {
         guard let slot = self.slotsByKey[ByteEqualString(name.key)],
             self.run(in: slot)?.name == name
-        else { return [] }
+        else { return self.refuseQueuedLaunches(.fenced) { $0 == name } }
         return immediately
             ? self.kill(slot, .stopped) : self.startStopSequence(slot, .stopped, at: now)
     }
@@ -281,7 +286,7 @@ extension GuardStateMachine {
             return [.report(.retired(epoch: epoch))]
         }
         self.retiring = max(self.retiring ?? 0, epoch)
-        var effects: [GuardEffect] = []
+        var effects = self.refuseQueuedLaunches(.wrongEpoch)
         for slot in self.runs.indices where self.runs[slot]?.isWaitingAttachment != true {
             effects += self.kill(slot, .fenced)
         }
