@@ -1,6 +1,6 @@
 /// The version of this Holdfast release.
 package enum Version {
-    package static let text = "1.0.0-rc3"
+    package static let text = "1.0.0-rc4"
 
     /// Returns whether `release` is the version `minimum` or a later one.
     ///
