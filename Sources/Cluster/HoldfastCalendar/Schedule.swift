@@ -95,6 +95,15 @@ package struct Schedule: Hashable, Sendable {
         return nil
     }
 
+    /// Returns when `until` or the daily window of `tick` ends, or `nil` if the schedule has neither.
+    package func end(ofPeriodOf tick: WallTime) -> WallTime? {
+        guard let between else { return self.until }
+        let local = self.zone.local(at: tick.milliseconds.floorQuotient(by: 1_000)).time
+        let second = self.zone.instant(of: between.nextEnd(after: local))
+        let end = max(tick, WallTime(milliseconds: second * 1_000 + 999))
+        return min(end, self.until ?? end)
+    }
+
     private func nextRuleMatch(after milliseconds: Int64) -> Int64? {
         switch self.rule {
         case .interval(let interval):

@@ -82,6 +82,9 @@ struct KeyDocumentBuilder {
         document.blockedBy = obstacles.isEmpty ? nil : obstacles.map(\.key.text)
         document.warning = obstacles.first?.obstacleText ?? self.warning(record)
         document.move = self.move(key, record)
+        document.work = self.cache.unfinishedWork(of: key, record, at: self.now).map {
+            KeyDocument.Work(host: $0.host.text, id: $0.id)
+        }
         if let move = document.move, move.state == .failed, record.move?.drain != nil,
             state == .running,
             move.from == record.holder?.session.host.text

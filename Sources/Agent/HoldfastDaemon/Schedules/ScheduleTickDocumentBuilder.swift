@@ -104,7 +104,7 @@ struct ScheduleTickDocumentBuilder {
         guard self.record.job?.isWanted != false, self.state.held == nil,
             let calendar = self.calendar
         else { return nil }
-        // An older tick is either too late to run or is decided immediately.
+        // An older tick is too late to run, is decided immediately, or waits for an unknown time.
         let grace = MissedTickPolicy.grace.wholeNanoseconds / 1_000_000
         var from = max(
             self.state.since, WallTime(milliseconds: self.now.milliseconds - grace))
@@ -208,8 +208,20 @@ struct ScheduleTickDocumentBuilder {
                 tick: self.text(tick), outcome: .queued,
                 text: "waiting for the previous run to finish")
         }
-        return TickHistory(
+        var history = TickHistory(
             key: self.key.text, decided: self.text(self.state.decidedThrough), ticks: ticks)
+        history.skipped = self.skippedByOperator.map { self.describe($0) }
+        return history
+    }
+
+    /// The ticks that a pause or a stop has skipped, unless a later tick has an outcome.
+    private var skippedByOperator: TickOutcome? {
+        let plan = self.calendar?.plan(for: self.state, generation: 0, at: self.now)
+        let undecided = (plan?.missed ?? []).map {
+            TickOutcome(first: $0.first, last: $0.last, count: $0.count, kind: .missed($0.reason))
+        }
+        let latest = undecided.last ?? self.state.outcomes.last { !$0.isManual }
+        return [.missed(.paused), .missed(.stopped)].contains(latest?.kind) ? latest : nil
     }
 
     func describe(_ outcome: TickOutcome) -> ScheduleTickDocument {

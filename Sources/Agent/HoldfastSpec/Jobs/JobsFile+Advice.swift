@@ -22,7 +22,6 @@ extension JobsFile {
                 !$0.spec.isService && $0.spec.schedule == nil
                     && [.onFailure, .onHostLoss].contains($0.spec.restart.condition)
             }.map(\.key))
-        let scheduled = Set(self.jobs.filter { $0.spec.schedule != nil }.map(\.key))
         var runtimeDirectoryOwners: [String: Key] = [:]
         var sequenceUsers: [IDSequenceName: [Key]] = [:]
         for job in self.jobs {
@@ -99,16 +98,6 @@ extension JobsFile {
                     .dependsOn,
                     "\(quoted(job.key.text)) waits until \(quoted(other.text)) has exited "
                         + "successfully; if that job is a service, give it 'ready'")
-            }
-            if spec.schedule?.missed.run == MissedTickPolicy.Run.none,
-                let other = spec.dependencies.first(where: scheduled.contains)
-            {
-                add(
-                    .dependsOn,
-                    "a tick of \(quoted(job.key.text)) is missed unless the latest tick of "
-                        + "\(quoted(other.text)) has succeeded, or does within "
-                        + "\(DurationFormat.format(MissedTickPolicy.grace)); to wait longer, set "
-                        + "'missed: {run: once, within: 6h}'")
             }
             if spec.plan.pidFile != nil, spec.orphanPolicy == .wait {
                 add(

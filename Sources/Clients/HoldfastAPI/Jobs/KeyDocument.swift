@@ -114,6 +114,16 @@ public struct KeyDocument: Codable, Sendable {
         case unknown
     }
 
+    /// A tick, task or one-time job that cannot move, and that a shutdown of its host would cut off.
+    public struct Work: Codable, Hashable, Sendable {
+        /// The host that runs the work.
+        public var host: String
+        /// A value that differs for each tick, task or run of the key.
+        public var id: String
+
+        package init(host: String, id: String) { (self.host, self.id) = (host, id) }
+    }
+
     /// A move of a service to another host that has not succeeded yet.
     public struct Move: Codable, Hashable, Sendable {
         /// The progress of a move.
@@ -292,6 +302,8 @@ public struct KeyDocument: Codable, Sendable {
     public var untriedHosts: [String]?
     /// The service's latest move, unless it has succeeded.
     public var move: Move?
+    /// The unfinished work for which a drain of its host waits.
+    public var work: Work?
     /// The task counts, if the key is a queue.
     public var tasks: QueueDocument?
     /// A condition that deserves attention but is not a failure.
@@ -385,7 +397,7 @@ public struct KeyDocument: Codable, Sendable {
         case blockedBy = "blocked_by"
         case inProgress = "in_progress"
         case untriedHosts = "untried_hosts"
-        case warning, move, deployment
+        case warning, move, work, deployment
         case lock, withheld
     }
 }

@@ -249,6 +249,10 @@ public struct TickHistory: Codable, Hashable, Sendable {
     ///
     /// `holdfast history` fills in this field.
     public var runs: [RunDocument]?
+    /// The latest ticks, if they do not run because the job was paused or stopped.
+    ///
+    /// Unlike `ticks`, it includes those that no host has recorded yet.
+    public var skipped: ScheduleTickDocument?
 
     package init(key: String, decided: String, ticks: [ScheduleTickDocument]) {
         self.key = key

@@ -349,20 +349,28 @@ extension Node {
             self.setTickTimer(key, cached.record)
             return
         }
-        guard var plan = calendar.plan(for: state, generation: job.generation, at: now) else {
+        guard let due = calendar.plan(for: state, generation: job.generation, at: now) else {
             self.setTickTimer(key, cached.record)
             return
         }
         guard
             let unmet = self.checkDependencies(
-                of: key, cached.record, forTick: plan.through, retry: .tick(key))
+                of: key, cached.record, forTick: due.through, retry: .tick(key))
         else {
             return
         }
+        let waitedUntil = cached.record.endOfWait(
+            for: unmet, record: { self.learner.keys[$0]?.record }, at: now)
+        var plan =
+            waitedUntil.flatMap {
+                calendar.plan(for: state, generation: job.generation, at: now, waitedUntil: $0)
+            } ?? due
         let isHeldByDrain = !self.acceptsWork(among: self.candidates(for: cached.record))
         if isHeldByDrain, self.tickDelay(key, cached.record) == nil { return }
         if isHeldByDrain || !unmet.isEmpty {
-            if plan.missed.isEmpty { return self.awaitMissedTick(key, plan, calendar) }
+            if plan.missed.isEmpty {
+                return self.awaitMissedTick(key, plan, calendar, waitedUntil: waitedUntil)
+            }
             plan = plan.waiting(for: isHeldByDrain ? .drained : .dependency)
         }
         // C21: the tick must not overlap a run that has ended.
@@ -380,16 +388,18 @@ extension Node {
     ///
     /// It fires when the oldest of them is too old, or when the next tick is due.
     private mutating func awaitMissedTick(
-        _ key: Key, _ plan: DueTickDecisionPlan, _ calendar: TickCalendar
+        _ key: Key, _ plan: DueTickDecisionPlan, _ calendar: TickCalendar, waitedUntil: WallTime?
     ) {
-        func wait(until tick: WallTime) -> Duration {
-            .milliseconds(calendar.due(tick).milliseconds - self.wall.milliseconds + 1)
+        func wait(until time: WallTime) -> Duration {
+            .milliseconds(time.milliseconds - self.wall.milliseconds + 1)
         }
-        guard let record = self.learner.keys[key]?.record, let oldest = plan.due.first,
-            let rankDelay = self.tickDelay(key, record)
+        guard let record = self.learner.keys[key]?.record, let state = record.schedule,
+            let oldest = plan.due.first, let rankDelay = self.tickDelay(key, record)
         else { return }
-        let untilMissed = wait(until: oldest) + calendar.definition.missed.maximumAge
-        let untilNext = calendar.next(after: plan.through).map(wait) ?? untilMissed
+        let untilMissed = wait(
+            until: calendar.deadline(of: oldest, in: state, waitedUntil: waitedUntil))
+        let untilNext =
+            calendar.next(after: plan.through).map { wait(until: calendar.due($0)) } ?? untilMissed
         self.outbox.setTimer(
             .tick(key), after: min(untilMissed, untilNext, Self.maximumTickDelay) + rankDelay)
     }

@@ -150,10 +150,7 @@ extension KeyRecord {
     /// The result of the latest tick that ran and finished.
     ///
     /// A running tick is ignored, because it may still fail.
-    private var lastTickResult: TickRunResult? {
-        self.schedule?.outcomes.last { if case .ended = $0.kind { true } else { false } }
-            .flatMap { if case .ended(let result) = $0.kind { result } else { nil } }
-    }
+    private var lastTickResult: TickRunResult? { self.schedule?.lastRun?.result }
 
     /// Returns whether the last `count` runs have failed, or all that the history still has.
     private func hasFailedTicks(_ count: UInt32) -> Bool {
@@ -228,7 +225,7 @@ extension KeyRecord {
             guard schedule.overlap == .skip, !schedule.acceptsSkips else { return nil }
             outcome = "skipped, because \(reason.text)"
         case .missed(let reason) where ![.paused, .stopped].contains(reason):
-            guard schedule.missed.run == .none, !schedule.acceptsMisses else { return nil }
+            guard schedule.hasDefaultMissedPolicy else { return nil }
             outcome = "missed, because \(reason.text)"
         case .skipped, .missed, .ended, .redefined: return nil
         }

@@ -133,6 +133,18 @@ extension KeyRecord {
         }
     }
 
+    /// Returns until when a due tick has waited for the runs of its scheduled dependencies (C17).
+    ///
+    /// That is `now` while one of them is due or running.
+    package func endOfWait(
+        for unmet: [UnmetDependency], record: (Key) -> KeyRecord?, at now: WallTime
+    ) -> WallTime? {
+        guard !unmet.contains(where: { $0.reason == .tickInProgress }) else { return now }
+        return (self.job?.spec.dependencies ?? []).compactMap {
+            record($0)?.schedule?.lastRun?.result.endedAt
+        }.max()
+    }
+
     /// Returns the tick whose start the dependencies decide: `due`, or else the one that is decided.
     ///
     /// It is `nil` for a run that a user has requested, which does not wait for the latest ticks.
@@ -203,9 +215,7 @@ extension ScheduleState {
     /// schedule that was defined after it. It never stands for a later tick of an earlier schedule, up to
     /// the dependent's tick.
     fileprivate func hasSucceeded(since tick: WallTime?, for dependent: WallTime) -> Bool {
-        let index = self.outcomes.lastIndex { if case .ended = $0.kind { true } else { false } }
-        guard let index, case .ended(let run) = self.outcomes[index].kind, run.status == .succeeded
-        else { return false }
+        guard let (index, run) = self.lastRun, run.status == .succeeded else { return false }
         let covered = max(self.outcomes[index].last, run.startedAt)
         guard self.droppedAt ?? covered <= covered,
             !self.pendingTicks.contains(where: { covered < $0 && $0 <= dependent }),

@@ -60,6 +60,8 @@ package struct JobSchedule: Hashable, Sendable {
     /// Whether the file has written `overlap: skip`, so that a skipped tick is not a problem.
     package var acceptsSkips = false
     /// Whether the file has written `missed: none`, so that a missed tick is not a problem.
+    ///
+    /// Without it, `none` stands for the default policy; see `TickCalendar.deadline`.
     package var acceptsMisses = false
     package var onLost: LostTickPolicy
     package var retries: RetryPolicy
@@ -95,6 +97,9 @@ package struct JobSchedule: Hashable, Sendable {
         self.lateThreshold = lateThreshold
     }
 
+    /// Whether the file has no `missed`.
+    package var hasDefaultMissedPolicy: Bool { self.missed.run == .none && !self.acceptsMisses }
+
     /// Returns whether two schedules produce the same ticks, ignoring their policies for running
     /// them.
     package func hasSameTicks(as other: Self) -> Bool {
@@ -119,6 +124,8 @@ package struct MissedTickPolicy: Hashable, Sendable {
     ///
     /// It gives a host time to detect that a higher-ranked host is down.
     package static let grace = Duration.seconds(30)
+    /// How late the latest tick can start if the file has no `missed`.
+    package static let defaultLateness = Duration.seconds(3600)
 
     package var run: Run
     /// The age above which a missed tick does not run.

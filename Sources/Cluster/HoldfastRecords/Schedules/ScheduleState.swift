@@ -45,7 +45,15 @@ package struct ScheduleState: Hashable, Sendable {
 
     /// Returns the pause that is in effect at `now`, if any.
     package func pause(at now: WallTime) -> SchedulePause? {
-        self.pause.flatMap { pause in pause.until.map { $0 > now } ?? true ? pause : nil }
+        self.pause.flatMap { $0.lasts(beyond: now) ? $0 : nil }
+    }
+
+    /// The latest run that has ended, with its position in `outcomes`.
+    package var lastRun: (index: Int, result: TickRunResult)? {
+        for index in self.outcomes.indices.reversed() {
+            if case .ended(let result) = self.outcomes[index].kind { return (index, result) }
+        }
+        return nil
     }
 
     /// Whether a tick is in progress, or is held until an operator acknowledges it.
@@ -114,6 +122,11 @@ package struct SchedulePause: Hashable, Sendable {
         self.until = until
         self.note = note
     }
+
+    /// Returns whether the pause has not ended by `time`.
+    package func lasts(beyond time: WallTime) -> Bool { self.until.map { $0 > time } ?? true }
+
+    func covers(_ time: WallTime) -> Bool { self.since <= time && self.lasts(beyond: time) }
 }
 
 /// The recorded outcome of a tick, or of consecutive ticks with the same outcome.

@@ -92,24 +92,46 @@ package struct TickCalendar: Hashable, Sendable {
         self.schedule.previous(before: WallTime(milliseconds: instant.milliseconds + 1))
     }
 
+    /// Returns the last time at which the run of an undecided tick may start (C7).
+    ///
+    /// Without a `missed` in the file, a tick can be an hour late, but less than halfway to the next
+    /// one. That time counts from `waitedUntil`, the end of its wait for a scheduled dependency.
+    package func deadline(of tick: WallTime, in state: ScheduleState, waitedUntil: WallTime?)
+        -> WallTime
+    {
+        func milliseconds(_ duration: Duration) -> Int64 { duration.wholeNanoseconds / 1_000_000 }
+        let due = self.due(tick)
+        let minimum = milliseconds(self.definition.missed.maximumAge)
+        let earliest = WallTime(milliseconds: due.milliseconds + minimum)
+        // mutant c7LateTickRuns: false
+        guard self.definition.hasDefaultMissedPolicy, state.pause?.covers(due) != true else {
+            return earliest
+        }
+        let half = self.next(after: tick).map { ($0.milliseconds - tick.milliseconds - 1) / 2 }
+        let lateness = min(half ?? .max, milliseconds(MissedTickPolicy.defaultLateness))
+        // mutant c17TickOutlastsDependency: due
+        let start = max(due, waitedUntil ?? due)
+        let end = WallTime(milliseconds: start.milliseconds + max(minimum, lateness))
+        return max(earliest, min(end, self.schedule.end(ofPeriodOf: tick).map(self.due) ?? end))
+    }
+
     /// Returns the plan for the ticks that are due at `now`, or `nil` if none is due.
     ///
     /// The latest ticks that are not too old run, up to the catch-up limit. Earlier ticks are
     /// missed. They are counted without enumerating them, so one plan covers even a clock jump of
     /// decades. A clock that is behind the last decided tick produces no plan.
     package func plan(
-        for state: ScheduleState, generation: UInt64, at now: WallTime
+        for state: ScheduleState, generation: UInt64, at now: WallTime,
+        waitedUntil: WallTime? = nil
     ) -> DueTickDecisionPlan? {
         let end = self.tick(dueAt: now)
-        let oldest = WallTime(
-            milliseconds: end.milliseconds
-                - self.definition.missed.maximumAge.wholeNanoseconds / 1_000_000)
         let stopped = self.tick(dueAt: state.since)
         var due: [WallTime] = []
         var cursor = WallTime(milliseconds: end.milliseconds + 1)
         while due.count < min(self.definition.missed.catchUpLimit, Limits.queuedTickCount),
             let tick = self.schedule.previous(before: cursor), tick > state.decidedThrough,
-            tick > stopped, tick >= oldest, state.unknownThrough.map({ tick > $0 }) ?? true
+            tick > stopped, state.unknownThrough.map({ tick > $0 }) ?? true,
+            now <= self.deadline(of: tick, in: state, waitedUntil: waitedUntil)
         {
             due.append(tick)
             cursor = tick

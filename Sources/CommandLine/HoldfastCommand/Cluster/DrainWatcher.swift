@@ -4,6 +4,8 @@ internal import HoldfastAPI
 internal import HoldfastCore
 
 /// Waits for the services that leave drained hosts, whose moves the agents perform and limit in time (C32).
+///
+/// After `holdfast drain`, it also waits for the work that cannot move.
 struct DrainWatcher {
     /// How long a drained host may take to notice that a blocked service can move.
     private static let reactionTime = Duration.milliseconds(1500)
@@ -20,7 +22,7 @@ struct DrainWatcher {
         self.ignored = Set(try self.fetch().filter { $0.move?.state == .failed }.map(\.key))
     }
 
-    /// Returns once every moved service works and, if the command has a timeout, the hosts are empty.
+    /// Returns once every moved service works, the awaited work has ended and, if the command has a timeout, the hosts are empty.
     ///
     /// - Throws: `CommandFailure` for the first failed move, once the others in progress have ended, or at the timeout.
     func wait() throws {
@@ -40,6 +42,10 @@ struct DrainWatcher {
     private func poll() throws -> [KeyDocument] {
         var (watched, activeAt) = ([String: String](), ContinuousClock.now)
         var failed: KeyDocument?
+        var work = AwaitedWork(
+            on: self.ignored == nil ? self.hosts : [],
+            except: getenv("HOLDFAST_KEY").map { String(cString: $0) })
+        var hasNamedWork = false
         while true {
             let (start, hasTimedOut) = (ContinuousClock.now, CommandDeadline.remaining == .zero)
             let keys = try self.fetch()
@@ -77,7 +83,16 @@ struct DrainWatcher {
             {
                 activeAt = .now
             }
-            let remaining = CommandDeadline.limit == nil ? [] : keys.filter(self.isHosted)
+            var remaining = work.unfinished(among: keys)
+            if !remaining.isEmpty, !exchange(&hasNamedWork, with: true) {
+                Output.error("waiting for \(Formatting.names(remaining.map(\.key))) to finish")
+            }
+            if CommandDeadline.limit != nil {
+                let awaited = Set(remaining.map(\.key))
+                remaining += keys.filter {
+                    self.isHosted($0) && !awaited.contains($0.key) && $0.key != work.ownKey
+                }
+            }
             if moving == nil, remaining.isEmpty,
                 blocked.isEmpty || activeAt + Self.reactionTime < start
             {

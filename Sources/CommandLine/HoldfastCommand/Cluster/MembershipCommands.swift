@@ -333,8 +333,9 @@ struct DrainCommand: ParsableCommand {
         discussion: """
             Services move to other hosts, and the command waits until they work there. They continue \
             if you interrupt it. The instances of a template move one at a time, and a service moves \
-            before the services that it depends on. Scheduled runs and lock holders on the host \
-            continue until they finish. Use --timeout to wait for those too. A voter remains a voter.
+            before the services that it depends on. The command also waits for the scheduled runs, \
+            tasks and one-time jobs that it finds on the host. With --timeout, it waits for lock \
+            holders and services that cannot move too. A voter remains a voter.
 
             A drained host still takes work if the other hosts that could do it are down, and takes \
             back a service that fails on them. Run the command again to retry that service.
@@ -342,7 +343,8 @@ struct DrainCommand: ParsableCommand {
             The drain lasts until --for expires or you run 'holdfast undrain'.
 
             EXIT STATUS:
-              0   Every service that has moved works. With --timeout, the host is also empty.
+              0   Every moved service works, and those runs have ended. With --timeout, the
+                  host is also empty.
               1   A service failed after its move, or could not be stopped safely.
               65  The host does not exist.
               69  There is no quorum, or the agent is unreachable.
@@ -370,7 +372,7 @@ struct DrainCommand: ParsableCommand {
 
     @Option(
         help: .init(
-            "Maximum time to wait until the host is empty. (default: wait only for services)",
+            "Maximum time to wait until the host is empty. (default: wait only for moves and runs)",
             valueName: "duration"),
         transform: Duration.waitArgument)
     var timeout: Duration?

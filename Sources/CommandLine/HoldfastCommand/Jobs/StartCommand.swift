@@ -10,7 +10,7 @@ struct StartCommand: ParsableCommand {
         discussion: """
             The output has the form 'HOST PID'. A running job is not affected. A job that reached \
             its restart limit is tried again. Ticks (scheduled runs) that were due while the job \
-            was stopped never run.
+            was stopped do not run, and the command names them.
 
             The command waits until the job is ready. Without --timeout, it keeps waiting after 30s \
             for a run that is still within its 'ready.timeout'.
@@ -60,6 +60,7 @@ struct StartCommand: ParsableCommand {
                     key, above: 0, timeout: CommandDeadline.remaining)
             }
             if self.waitOptions.json { try Output.json(document) }
+            client.noteSkippedTicks(of: key, zone: document.timeZone)
             guard !self.waitOptions.noWait else { return }
             try RunLocationPrinter.showOutcome(
                 document, quiet: self.waitOptions.json, isNamed: !jobs.isSingle)

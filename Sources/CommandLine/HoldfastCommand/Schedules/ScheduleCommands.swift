@@ -36,7 +36,7 @@ struct PauseCommand: ParsableCommand {
             pause ends. 'holdfast run-now' still starts a run.
 
             Ticks that were due during the pause count as missed, except for those in its last 30 \
-            seconds. The schedule's 'missed' setting decides which missed ticks run afterwards.
+            seconds. They run afterwards only if the schedule's 'missed' setting asks for that.
 
             A paused queue accepts tasks but starts none. Its running tasks continue.
 
@@ -145,10 +145,23 @@ struct ResumeCommand: ParsableCommand {
             ? ", but the job is stopped; run '\(start)' to start it"
             : timer.next.map { "; next run: \($0)" } ?? ""
         try self.options.show(timer, "resumed the schedule of '\(key)'\(next)")
+        client.noteSkippedTicks(of: key, zone: timer.timeZone)
     }
 }
 
 extension HoldfastClient {
+    /// Names the ticks that a pause or a stop has skipped, after the job was resumed or started.
+    func noteSkippedTicks(of key: Key, zone: String?) {
+        guard let zone,
+            let skipped = try? self.send(EndpointRequest(.tickHistory, key.text)).skipped
+        else { return }
+        let ticks =
+            skipped.through.map { "\(skipped.count) ticks from \(skipped.tick) to \($0)" }
+            ?? "the tick at \(skipped.tick)"
+        let text = RelativeTimeFormatter.of(zone: zone).replacingTimestamps(in: ticks)
+        Output.error(TerminalSanitizer.sanitize("note: '\(key)' did not run for \(text)"))
+    }
+
     /// Changes the schedule of `key`, or returns `nil` if `key` is a queue.
     ///
     /// A failed lookup is ignored, so that the user sees the error of the change itself.
