@@ -49,6 +49,9 @@ extension APIServiceContext {
                     if validatesAgain, let failure = self.validationFailure(for: jobs) {
                         return onFailure(failure)
                     }
+                    if let problem = self.firstChangedJob(among: graph.ambiguousChains, of: jobs) {
+                        return onFailure(APIFailure(problem))
+                    }
                     if let failure = self.interruptionFailure(jobs, in: deployment) {
                         return onFailure(failure)
                     }
@@ -84,6 +87,20 @@ extension APIServiceContext {
         return {
             isCancelled = true
             cancelBody?()
+        }
+    }
+
+    /// Returns the first problem of a job that the cluster does not have in the same form.
+    private func firstChangedJob(
+        among problems: [DependencyGraph.Problem], of jobs: [(Key, JobSpec)]
+    )
+        -> DependencyGraph.Problem?
+    {
+        guard !problems.isEmpty else { return nil }
+        let specs = Dictionary(jobs) { $1 }
+        return problems.first { problem in
+            let stored = self.node.cache.keys[problem.key]?.record.job
+            return specs[problem.key]?.applied(over: stored) != stored?.spec
         }
     }
 
@@ -170,7 +187,7 @@ extension APIFailure {
             switch obstacle.reason {
             case .cycle: "remove one of these dependencies"
             case .stopped: "run 'holdfast start \(shell: obstacle.key)' first"
-            case .awaitsTick, .tickInProgress, .tickFailed:
+            case .awaitsTick, .tickInProgress, .tickFailed, .hostIsDown:
                 "run 'holdfast run-now \(shell: obstacle.key) --wait' first"
             case .missing: "define \(key), or remove it from 'depends_on'"
             case .notReady, .notFinished, .notStarted, .failed, .unreadable:

@@ -276,7 +276,7 @@ extension KeyDocument {
         (document.job, document.set, document.description, document.tasks) = (nil, nil, nil, nil)
         (document.waitingFor, document.blockedBy, document.last) = (nil, nil, nil)
         (document.reason, document.warning, document.statusText) = (nil, nil, nil)
-        document.deployment = nil
+        (document.deployment, document.work) = (nil, nil)
         document.failure?.message = "the job has failed"
         return document
     }

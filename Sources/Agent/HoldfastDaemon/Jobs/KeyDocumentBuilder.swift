@@ -83,7 +83,7 @@ struct KeyDocumentBuilder {
         document.warning = obstacles.first?.obstacleText ?? self.warning(record)
         document.move = self.move(key, record)
         document.work = self.cache.unfinishedWork(of: key, record, at: self.now).map {
-            KeyDocument.Work(host: $0.host.text, id: $0.id)
+            KeyDocument.Work(host: $0.host.text, id: $0.id, follows: $0.predecessors.map(\.text))
         }
         if let move = document.move, move.state == .failed, record.move?.drain != nil,
             state == .running,

@@ -120,7 +120,7 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
         "max_delay": .belongs(under: "restart"),
         "signal": .belongs(under: "stop"), "grace": .belongs(under: "stop"),
         "require": .belongs(under: "hosts"), "prefer": .belongs(under: "hosts"),
-        "spread": .belongs(under: "hosts"),
+        "spread": .belongs(under: "hosts"), "with": .belongs(under: "hosts"),
         "environment": .synonymFor("env"), "cmd": .synonymFor("command"),
         "exec": .synonymFor("command"),
         "args": .synonymFor("command"), "cwd": .synonymFor("directory"),

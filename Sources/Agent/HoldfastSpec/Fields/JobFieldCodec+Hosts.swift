@@ -52,7 +52,7 @@ extension JobFieldCodec {
                 didYouMean: "'hosts: {require: {host: [NAME, …]}}'")
         }
         let hosts = YAMLFieldTable(
-            node, of: "hosts", known: ["require", "prefer", "spread"], &diagnostics)
+            node, of: "hosts", known: ["require", "prefer", "spread", "with"], &diagnostics)
         func labels(_ name: String) -> [Label] {
             let labels = diagnostics.parseLabels(hosts[name], of: name, allowsHostList: true)
             for label in labels { diagnostics.checkLabelValue(label) }
@@ -61,6 +61,8 @@ extension JobFieldCodec {
         (job.spec.placement.require, job.spec.placement.prefer) = (
             labels("require"), labels("prefer")
         )
+        job.spec.placement.companion =
+            hosts["with"].flatMap { Self.companion($0, &diagnostics) } ?? .automatic
         job.spec.placement.spread = .none
         if let node = hosts["spread"] {
             let choices = Placement.Spread.allCases.map { ("\($0)", $0) }
@@ -69,7 +71,25 @@ extension JobFieldCodec {
         }
     }
 
+    private static func companion(_ node: YAMLNode, _ diagnostics: inout DiagnosticCollector)
+        -> Placement.Companion?
+    {
+        guard let name = diagnostics.parseString(node, of: "with") else { return nil }
+        guard name.value != "none" else { return .nobody }
+        guard let key = try? Key(name.value) else {
+            diagnostics.report(name.position, "'with' must be a job in 'depends_on', or 'none'")
+            return nil
+        }
+        return .job(key)
+    }
+
     private static func yaml(of placement: Placement) -> YAMLNode? {
+        let companion: YAMLNode? =
+            switch placement.companion {
+            case .automatic: nil
+            case .nobody: .plain("none")
+            case .job(let key): .string(key.text)
+            }
         func mapping(_ labels: [Label]) -> YAMLNode? {
             let groups = Dictionary(grouping: labels, by: \.name).sorted { $0.key < $1.key }
             let pairs = groups.map { name, labels -> (String, YAMLNode) in
@@ -81,6 +101,7 @@ extension JobFieldCodec {
         return .mapping(omittingNil: [
             ("require", mapping(placement.require)), ("prefer", mapping(placement.prefer)),
             ("spread", placement.spread == .none ? nil : .plain("\(placement.spread)")),
+            ("with", companion),
         ])
     }
 }

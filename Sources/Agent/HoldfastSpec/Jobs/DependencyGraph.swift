@@ -11,6 +11,12 @@ package struct DependencyGraph: Sendable {
     /// The facts about a job that determine whether others can depend on it.
     package struct Vertex: Sendable {
         package fileprivate(set) var dependencies: [Key] = []
+        /// Whether the job has a schedule, or `nil` if that is unknown.
+        fileprivate var isScheduled: Bool?
+        /// The job that `hosts.with` names.
+        fileprivate var companion: Key?
+        /// Whether the job follows its scheduled dependency, and nothing says which one.
+        fileprivate var needsSingleCompanion = false
         /// Why no job can depend on this key, and what to do, or `nil` if jobs can.
         fileprivate var objection: (reason: String, remedy: String)?
 
@@ -44,6 +50,11 @@ package struct DependencyGraph: Sendable {
         package init(_ spec: JobSpec) {
             self.init(
                 dependencies: spec.dependencies, isQueue: spec.queue != nil)
+            self.isScheduled = spec.schedule != nil
+            if case .job(let key) = spec.placement.companion { self.companion = key }
+            self.needsSingleCompanion =
+                spec.mayFollowDependency && self.companion == nil
+                && spec.placement.requiredHosts.count != 1
         }
 
         /// Reads the facts from a definition, which may be redacted.
@@ -54,6 +65,7 @@ package struct DependencyGraph: Sendable {
             }
             self.init(
                 dependencies: keys, isQueue: document.fields[JobField.queue.rawValue] != nil)
+            self.isScheduled = document.fields[JobField.schedule.rawValue] != nil
         }
     }
 
@@ -99,8 +111,36 @@ package struct DependencyGraph: Sendable {
                         reason: "\(quoted(key.text)) depends on \(quoted(other.text)), which "
                             + reason, remedy: remedy))
             }
+            if let other = self.vertices[key]?.companion, self.vertices[other]?.isScheduled == false
+            {
+                problems.append(
+                    Problem(
+                        key: key,
+                        reason:
+                            "\(quoted(key.text)) runs with \(quoted(other.text)), which has no schedule",
+                        remedy: "remove 'with', and give both jobs the same 'hosts.require' instead"
+                    ))
+            }
         }
         return problems + (self.firstCycle.map { [$0] } ?? [])
+    }
+
+    /// The applied jobs that could follow any of several scheduled dependencies (C17).
+    ///
+    /// Such a job is only accepted if an earlier release has stored it in the same form.
+    package var ambiguousChains: [Problem] {
+        self.roots.compactMap { key in
+            guard let vertex = self.vertices[key], vertex.needsSingleCompanion else { return nil }
+            let scheduled = vertex.dependencies.filter { self.vertices[$0]?.isScheduled == true }
+            guard scheduled.count > 1 else { return nil }
+            return Problem(
+                key: key,
+                reason: "\(quoted(key.text)) runs on the host of its scheduled dependency, but "
+                    + "\(quoted(scheduled[0].text)) and \(quoted(scheduled[1].text)) can run on different hosts",
+                remedy:
+                    "choose one with 'hosts: {with: \(scheduled[0].text)}', or write 'with: none' "
+                    + "if the job needs none of their files")
+        }
     }
 
     /// Searches depth first, without recursion, because a chain can have 100,000 jobs.

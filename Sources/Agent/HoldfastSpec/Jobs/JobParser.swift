@@ -141,6 +141,7 @@ struct JobParser {
         {
             diagnostics.report(position, "the job requires 'command' or 'shell'")
         }
+        if self.isValid { self.checkCompanion(at: position, &diagnostics) }
         if self.spec.isClusterAlerts { self.checkClusterAlerts(at: position, &diagnostics) }
         self.checkSizeLimits(at: position, &diagnostics)
         guard self.isValid else { return nil }
@@ -160,6 +161,10 @@ struct JobParser {
             spec.restart = RestartPolicy()
             spec.restart.moveAfter = self.spec.restart.moveAfter
         }
+        // `defaults` can give `with: none` to jobs that follow nothing anyway.
+        if spec.schedule == nil || spec.dependencies.isEmpty {
+            spec.placement.companion = .automatic
+        }
         spec.setOrphanPolicy(self.spec.orphanPolicy)
         // A proposer applies the same check (P1). It also covers fields that have no individual
         // limit.
@@ -171,6 +176,22 @@ struct JobParser {
             return nil
         }
         return spec
+    }
+
+    private func checkCompanion(
+        at position: SourcePosition, _ diagnostics: inout DiagnosticCollector
+    ) {
+        guard case .job(let key) = self.spec.placement.companion else { return }
+        let field = self.fieldPositions[.hosts] ?? position
+        if self.spec.schedule == nil {
+            diagnostics.report(
+                field,
+                "only a scheduled job can have 'with'; to keep other jobs together, give them the "
+                    + "same 'hosts: {require: {host: NAME}}'")
+        } else if !self.spec.dependencies.contains(key) {
+            diagnostics.report(
+                field, "'with' names \(quoted(key.text)), so add that job to 'depends_on'")
+        }
     }
 
     private func checkClusterAlerts(

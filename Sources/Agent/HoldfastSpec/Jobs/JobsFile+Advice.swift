@@ -24,11 +24,17 @@ extension JobsFile {
             }.map(\.key))
         var runtimeDirectoryOwners: [String: Key] = [:]
         var sequenceUsers: [IDSequenceName: [Key]] = [:]
+        let chains = Dictionary(self.dependencyGraph.ambiguousChains.map { ($0.key, $0) }) { $1 }
         for job in self.jobs {
             func add(_ field: JobField, _ message: String) {
                 notes.insert(self.note(on: field, of: job, message))
             }
             let spec = job.spec
+            if let chain = chains[job.key] {
+                add(
+                    .dependsOn,
+                    "\(chain.reason), so 'apply' refuses to create or change it; \(chain.remedy)")
+            }
             if spec.restart.condition == .never, spec.isService || spec.reload != nil {
                 add(
                     .restart,

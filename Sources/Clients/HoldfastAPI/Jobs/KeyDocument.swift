@@ -116,12 +116,16 @@ public struct KeyDocument: Codable, Sendable {
 
     /// A tick, task or one-time job that cannot move, and that a shutdown of its host would cut off.
     public struct Work: Codable, Hashable, Sendable {
-        /// The host that runs the work.
+        /// The host that runs the work, or to which a due tick must follow its dependency.
         public var host: String
         /// A value that differs for each tick, task or run of the key.
         public var id: String
+        /// The scheduled jobs whose host the tick follows, nearest first.
+        public var follows: [String]
 
-        package init(host: String, id: String) { (self.host, self.id) = (host, id) }
+        package init(host: String, id: String, follows: [String]) {
+            (self.host, self.id, self.follows) = (host, id, follows)
+        }
     }
 
     /// A move of a service to another host that has not succeeded yet.

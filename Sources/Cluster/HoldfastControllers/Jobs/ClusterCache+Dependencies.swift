@@ -1,4 +1,5 @@
 package import HoldfastCore
+import HoldfastNode
 package import HoldfastRecords
 
 /// Decides whether the dependencies of a job let it start (C17).
@@ -19,8 +20,23 @@ extension ClusterCache {
         let unmet = self.unmet(
             among: spec.dependencies,
             forTick: record.tickForDependencies(record.schedule?.run == nil ? dueTick : nil))
+        if unmet.isEmpty, let run = self.followedRun(of: record),
+            self.sessions[run.host]?.record.isOpen != true
+        {
+            return [UnmetDependency(key: run.key, reason: .hostIsDown(run.host))]
+        }
         guard !unmet.isEmpty, let cycle = self.cycle(through: key, spec) else { return unmet }
         return [cycle] + unmet.filter { $0.key != cycle.key }
+    }
+
+    /// Returns the run of a dependency on whose host the job's next tick must start.
+    func followedRun(of record: KeyRecord) -> FollowedRun? {
+        record.followedRun(record: { self.keys[$0]?.record }, candidate: self.candidate)
+    }
+
+    /// Returns a host with its last known labels.
+    func candidate(_ host: HostName) -> PlacementOrder.Candidate? {
+        self.sessions[host]?.record.candidate(host)
     }
 
     package func unmetDependency(of key: Key, _ record: KeyRecord, at time: WallTime)

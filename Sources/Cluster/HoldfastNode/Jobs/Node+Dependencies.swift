@@ -14,6 +14,23 @@ extension Node {
             calendar: { self.calendar(of: $0) }, isClosed: { self.isOver($0) })
     }
 
+    /// Returns the only host on which a job's next tick may start, according to the cache.
+    func chainHost(of record: KeyRecord) -> HostName? {
+        // mutant c17ChainStaysOnHost: return nil
+        guard record.job?.spec.mayFollowDependency == true else { return nil }
+        return record.followedRun(
+            record: { self.learner.keys[$0]?.record },
+            candidate: { self.learner.sessions[$0]?.record.candidate($0) })?.host
+    }
+
+    /// Returns whether a tick of the job may have to run on this non-voter, which has yet to read its dependencies.
+    func mayBeChainHost(of record: KeyRecord) -> Bool {
+        guard !self.isVoter, let spec = record.job?.spec, spec.mayFollowDependency else {
+            return false
+        }
+        return spec.dependencies.contains { self.learner.keys[$0] == nil }
+    }
+
     /// Returns the dependencies that keep a job from starting, and starts those that are on demand.
     ///
     /// - Returns: `nil` if this host must first read the dependencies. `retry` fires after that.

@@ -307,8 +307,14 @@ extension Node {
     /// Returns the hosts among which a job's next run is placed, after the run `last`.
     ///
     /// They include drained hosts if a service keeps failing on all others, or returns after a failed move.
+    /// A tick follows its dependency even to a drained host (C17).
     func candidates(for record: KeyRecord, last: RunOutcome? = nil) -> [PlacementOrder.Candidate] {
-        guard !self.drainedHosts.isEmpty else { return self.liveHosts }
+        if let host = self.chainHost(of: record) {
+            return self.liveHosts.filter { $0.host == host }
+        }
+        guard !self.drainedHosts.isEmpty, !self.mayBeChainHost(of: record) else {
+            return self.liveHosts
+        }
         let usual = self.candidates(
             for: record.job?.spec.placement ?? Placement(),
             isRestart: record.isMovable && (last != nil || record.lastOutcome != nil))
@@ -325,6 +331,12 @@ extension Node {
             $0.host == origin || !self.drainedHosts.contains($0.host)
         }
         return hosts.contains(where: isGood) ? hosts : self.liveHosts
+    }
+
+    /// Returns whether neither a drain nor the host of a dependency keeps a job from starting here.
+    func acceptsWork(of record: KeyRecord) -> Bool {
+        self.chainHost(of: record).map { $0 == self.settings.host }
+            ?? self.acceptsWork(among: self.candidates(for: record))
     }
 
     /// Returns whether this host takes new work, given the hosts among which it is placed.

@@ -282,6 +282,8 @@ extension Node {
         }
         guard self.checkDependencies(of: key, cached.record, retry: .claim(key))?.isEmpty == true
         else { return }
+        // A non-voter may only just have learned where the dependency has run.
+        guard self.chainHost(of: cached.record) ?? session.host == session.host else { return }
         guard let job = cached.record.job, self.takesShare(of: key, cached.record) else { return }
         let nonce = self.startClaim(key, of: job.spec)
         self.submit(
@@ -392,7 +394,7 @@ extension Node {
         // was in flight.
         // mutant c6PlacementIsRechecked: true
         let fits = self.matchesLocalHost(job.spec.placement)
-        guard fits, self.acceptsWork(among: self.candidates(for: record)) else { return nil }
+        guard fits, self.acceptsWork(of: record) else { return nil }
         // C17: so may its dependencies.
         guard self.unmetDependencies(of: record).isEmpty else { return nil }
         return self.spec(of: job, in: record)
@@ -457,7 +459,7 @@ extension Node {
         _ key: Key, _ token: Token, _ nonce: Nonce, _ runExit: KeyRecordChange.ExitReport
     ) {
         var runExit = runExit
-        if let record = self.learner.keys[key]?.record {
+        if let record = self.learner.keys[key]?.record, self.chainHost(of: record) == nil {
             let hosts =
                 record.isMovable
                 ? self.liveHosts : self.candidates(for: record.job?.spec.placement ?? Placement())

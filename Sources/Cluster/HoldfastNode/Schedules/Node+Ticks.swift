@@ -303,6 +303,7 @@ extension Node {
     /// Returns the hosts that decide a job's ticks, best first.
     ///
     /// If all eligible hosts are drained, they record the ticks that are missed for that reason (C9).
+    /// They also do so while the host of a chain is down.
     private func tickOrder(_ key: Key, _ record: KeyRecord) -> [HostName] {
         let order = record.placementOrder(self.candidates(for: record), for: key)
         return order.isEmpty ? record.placementOrder(self.liveHosts, for: key) : order
@@ -365,13 +366,15 @@ extension Node {
             waitedUntil.flatMap {
                 calendar.plan(for: state, generation: job.generation, at: now, waitedUntil: $0)
             } ?? due
-        let isHeldByDrain = !self.acceptsWork(among: self.candidates(for: cached.record))
-        if isHeldByDrain, self.tickDelay(key, cached.record) == nil { return }
-        if isHeldByDrain || !unmet.isEmpty {
+        let isMisplaced = !self.acceptsWork(of: cached.record)
+        if isMisplaced, self.tickDelay(key, cached.record) == nil { return }
+        if isMisplaced || !unmet.isEmpty {
             if plan.missed.isEmpty {
                 return self.awaitMissedTick(key, plan, calendar, waitedUntil: waitedUntil)
             }
-            plan = plan.waiting(for: isHeldByDrain ? .drained : .dependency)
+            let isHeldByDrain = isMisplaced && self.chainHost(of: cached.record) == nil
+            plan = plan.waiting(
+                for: isHeldByDrain ? .drained : unmet.isEmpty ? .noHost : .dependency)
         }
         // C21: the tick must not overlap a run that has ended.
         // mutant c21EndPrecedesNextTick: ()

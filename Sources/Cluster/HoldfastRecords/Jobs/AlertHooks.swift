@@ -317,6 +317,7 @@ extension JobSpec {
         other.reload = self.reload
         other.start = self.start
         other.placement.spread = self.placement.spread
+        other.placement.companion = self.placement.companion
         // It applies from the next run, and must not repeat a one-time job.
         if self.runsOnce { other.orphanPolicy = self.orphanPolicy }
         // The other restart settings are read from the record when a run ends.

@@ -25,6 +25,7 @@ extension JobSpec {
 
     /// A setting that earlier releases do not know, with the first release that does.
     package var newestSetting: (name: String, release: String)? {
+        guard self.placement.companion == .automatic else { return ("'hosts.with'", "1.0.0-rc4") }
         let settings = [
             ("an explicit 'overlap: skip'", self.schedule?.acceptsSkips == true),
             ("an explicit 'missed: none'", self.schedule?.acceptsMisses == true),
@@ -126,6 +127,9 @@ extension JobSpec {
             49, .integer(in: 1...Limits.instanceCount), get: { $0.maxInstances },
             set: { $0.maxInstances = $1 }),
         .init(50, .integer(), get: { $0.templateGeneration }, set: { $0.templateGeneration = $1 }),
+        .init(
+            51, .companion, default: .automatic, get: { $0.placement.companion },
+            set: { $0.placement.companion = $1 }),
     ]
 }
 
@@ -159,6 +163,17 @@ extension ByteReader {
 extension ByteCodec<Key> {
     fileprivate static let key = Self(
         write: { $0.write($1.text) }, read: { (r) throws(WireFormatError) in try r.key() })
+}
+
+extension ByteCodec<Placement.Companion> {
+    /// Encodes `hosts.with` as an optional key.
+    fileprivate static let companion = Self { writer, companion in
+        guard case .job(let key) = companion else { return writer.write(false) }
+        writer.write(true)
+        writer.write(key.text)
+    } read: { (r) throws(WireFormatError) in
+        try r.bool() ? .job(try r.key()) : .nobody
+    }
 }
 
 extension ByteCodec<UInt32?> {

@@ -159,12 +159,21 @@ package struct Placement: Hashable, Sendable {
         case zone = 3
     }
 
+    /// The value of `with`, which names the scheduled dependency whose host a tick uses (C17).
+    package enum Companion: Hashable, Sendable {
+        /// The only scheduled dependency.
+        case automatic
+        case nobody
+        indirect case job(Key)
+    }
+
     /// The labels that a host must have.
     ///
     /// Of several labels `host`, it must have one.
     package var require: [Label]
     package var prefer: [Label]
     package var spread: Spread
+    package var companion = Companion.automatic
     /// The job's floating addresses in ascending order, which only some hosts can have (G30).
     package var addresses: [IPPrefix] = []
 

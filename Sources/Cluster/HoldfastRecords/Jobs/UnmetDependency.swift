@@ -14,6 +14,8 @@ package struct UnmetDependency: Hashable, Sendable {
         case tickInProgress
         /// A tick waits for a scheduled dependency whose latest tick has failed or did not run.
         case tickFailed
+        /// A tick must run where the dependency has, and that host is down.
+        case hostIsDown(HostName)
         /// The dependency starts on demand, and nothing has started it.
         case notStarted
         case stopped
@@ -32,7 +34,7 @@ package struct UnmetDependency: Hashable, Sendable {
     /// Whether the dependency stays unmet until a user acts.
     package var needsOperator: Bool {
         switch self.reason {
-        case .stopped, .failed, .missing, .unreadable, .cycle, .tickFailed: true
+        case .stopped, .failed, .missing, .unreadable, .cycle, .tickFailed, .hostIsDown: true
         case .notReady, .notFinished, .awaitsTick, .notStarted, .tickInProgress: false
         }
     }
@@ -47,6 +49,9 @@ package struct UnmetDependency: Hashable, Sendable {
         case .awaitsTick: "waiting for a scheduled run of \(self.key) to succeed"
         case .tickInProgress: "waiting for the latest tick of \(self.key) to succeed"
         case .tickFailed: "waiting for \(self.key), whose latest tick did not succeed"
+        case .hostIsDown(let host):
+            "waiting for host \(host), on which \(self.key) has run; to move both, run "
+                + "'holdfast run-now \(shell: self.key)'"
         case .stopped: "waiting for \(self.key), which is stopped"
         case .failed: "waiting for \(self.key), which has failed"
         case .missing: "waiting for \(self.key), which does not exist"

@@ -334,8 +334,8 @@ struct DrainCommand: ParsableCommand {
             Services move to other hosts, and the command waits until they work there. They continue \
             if you interrupt it. The instances of a template move one at a time, and a service moves \
             before the services that it depends on. The command also waits for the scheduled runs, \
-            tasks and one-time jobs that it finds on the host. With --timeout, it waits for lock \
-            holders and services that cannot move too. A voter remains a voter.
+            tasks and one-time jobs that it finds on the host, and for the due ticks that must follow \
+            them there. With --timeout, it waits for lock holders and services that cannot move too. A voter remains a voter.
 
             A drained host still takes work if the other hosts that could do it are down, and takes \
             back a service that fails on them. Run the command again to retry that service.

@@ -98,6 +98,12 @@ struct JobGenerator {
     }
 
     mutating func job() -> JobSpec {
+        var spec = self.fields()
+        spec.setOrphanPolicy(spec.orphanPolicy)
+        return spec
+    }
+
+    private mutating func fields() -> JobSpec {
         self.count += 1
         let bytes = self.pick([10, 10, 2000, 15_000, 25_000])
         var spec = JobSpec(command: QueuePolicy.placeholderCommand)
