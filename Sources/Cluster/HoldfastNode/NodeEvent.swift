@@ -174,8 +174,8 @@ package enum RequestedJobChange: Hashable, Sendable {
 
 /// A user's action on a scheduled job.
 package enum RequestedScheduleChange: Hashable, Sendable {
-    /// Starts a run whose tick has this cluster time, by default the present one.
-    case runNow(at: WallTime?)
+    /// Starts a run that this cluster time identifies, by default the present one.
+    case runNow(at: WallTime?, ManualRun? = nil)
     /// Pauses the schedule.
     ///
     /// A pause without a duration lasts until `resume`.

@@ -216,7 +216,7 @@ final class DashboardPages {
         if let ticks = self.ticks(of: key), record.isScheduled {
             details.timer = ticks.timer()
             details.nextTicks = ticks.next(count: 5)?.ticks ?? []
-            details.pastTicks = ticks.history().ticks
+            details.openTicks = ticks.openTicks(limit: 20)
         }
         let run = try request.run()
         self.services.jobs.runs(key, stale: true, for: request.redaction) { runs in

@@ -37,6 +37,7 @@ final class DeploymentService {
         }
         return self.context.checkDependencies(
             of: jobs, in: request.continues, checksHosts: true,
+            isRollback: request.options.kind == .undo,
             onFailure: { completion(.failure($0)) }
         ) {
             self.node.controllers.submit(.deploy(request)) { result in

@@ -18,6 +18,7 @@ extension APIServiceContext {
     /// - Returns: A function that cancels the check, or the work that `body` has started.
     func checkDependencies(
         of jobs: [(Key, JobSpec)], in deployment: UInt64? = nil, checksHosts: Bool = false,
+        isRollback: Bool = false,
         onFailure: @escaping (APIFailure) -> Void,
         then body: @escaping () -> Cancellation
     ) -> Cancellation {
@@ -49,7 +50,9 @@ extension APIServiceContext {
                     if validatesAgain, let failure = self.validationFailure(for: jobs) {
                         return onFailure(failure)
                     }
-                    if let problem = self.firstChangedJob(among: graph.ambiguousChains, of: jobs) {
+                    if !isRollback,
+                        let problem = self.firstChangedJob(among: graph.ambiguousChains, of: jobs)
+                    {
                         return onFailure(APIFailure(problem))
                     }
                     if let failure = self.interruptionFailure(jobs, in: deployment) {

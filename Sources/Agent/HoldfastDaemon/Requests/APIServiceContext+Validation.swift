@@ -63,6 +63,19 @@ extension APIServiceContext {
             exit: .badData)
     }
 
+    /// Returns an error if another host would ignore or reject a feature of this release.
+    func upgradeFailure(_ summary: String, feature: String, until alternative: String? = nil)
+        -> APIFailure?
+    {
+        self.node.cache.host(earlierThan: "1.0.0-rc4").map { host in
+            APIFailure(
+                status: 409, summary: summary,
+                why: "\(feature) needs Holdfast 1.0.0-rc4, and \(host) has an earlier version",
+                next: "upgrade or remove that host" + (alternative.map { ", or \($0)" } ?? "")
+                    + "; nothing was changed", exit: .badData)
+        }
+    }
+
     /// Returns an error if a job has a setting that the release of another host does not know.
     private func outdatedHostFailure(for jobs: [(Key, JobSpec)]) -> APIFailure? {
         for (key, job) in jobs {

@@ -62,7 +62,7 @@ package final class APIServices {
         self.control.register(with: router)
         AttachService(self.cluster.context, ports).register(with: router)
         self.locks.register(with: router, self.admission)
-        self.schedules.register(with: router)
+        self.schedules.register(with: router, policy: policy)
         self.entries.register(with: router, self.admission)
         self.cluster.register(with: router, prerequisites: prerequisites)
         self.sequences.register(with: router, self.admission)

@@ -7,7 +7,7 @@ extension ScheduleService {
     private static let maxNoteBytes = 500
 
     /// Registers the handlers for scheduled jobs.
-    func register(with router: Router) {
+    func register(with router: Router, policy: HostJobLaunchPolicy) {
         router.handle(.listTimers) { self.timers($0.reply) }
         router.handle(.auditSchedules) {
             $0.cancelOnDisconnect(self.audit(since: $0[.auditSince], $0.reply))
@@ -17,10 +17,7 @@ extension ScheduleService {
         }
         router.handle(.explainTick) { self.explainTick($0[.key], at: $0[.tickTime], $0.reply) }
         router.handle(.tickHistory) { self.history($0[.key], $0.reply) }
-        router.handle(.runNow) {
-            let now = self.node.cache.clusterTime(at: NodeDriver.now())
-            self.change($0, .runNow(at: now), auditedAs: "run-now")
-        }
+        self.registerManualRuns(with: router, policy: policy)
         router.handle(.pauseSchedule) { request in
             let duration = request[.pauseDuration]
             let note = try Self.pauseNote(request[.note], for: request[.key])

@@ -56,16 +56,7 @@ final class ScheduleService {
         _ key: Key, at instant: String, _ completion: @escaping ReplyHandler<ScheduleTickDocument>
     ) {
         self.describe(key, "look up a tick of", completion) { builder, _ in
-            do throws(ScheduleSyntaxError) {
-                let zone = builder.calendar?.schedule.zone ?? .utc
-                if let time = RelativeTimeFormatter(zone: zone, now: builder.now).parse(instant) {
-                    return .success(builder.explain(time))
-                }
-                let time = try TimestampFormat.parse(instant, zone: zone, date: .start)
-                return .success(builder.explain(time))
-            } catch {
-                return .failure(Self.invalidTimeError(instant, error))
-            }
+            Result { () throws(APIFailure) in builder.explain(try builder.time(of: instant)) }
         }
     }
 
@@ -166,7 +157,7 @@ final class ScheduleService {
             case .changed(let later):
                 self.respond(key, later.current) { result in
                     var result = result.mapError(\.afterChange)
-                    if case .runNow(let time?) = change, case .success(var timer) = result {
+                    if case .runNow(let time?, _) = change, case .success(var timer) = result {
                         // The run can have ended before the record was chosen, and another begun.
                         timer.manualTick = Timestamp.format(time)
                         result = .success(timer)
@@ -223,7 +214,7 @@ final class ScheduleService {
         completion(.success(timer))
     }
 
-    private func describe<Document>(
+    func describe<Document>(
         _ key: Key, _ verb: String, _ completion: @escaping ReplyHandler<Document>,
         _ body: @escaping (ScheduleTickDocumentBuilder, KeyRecord) -> Result<Document, APIFailure>
     ) {
@@ -283,7 +274,7 @@ final class ScheduleService {
         }
     }
 
-    private static func notScheduled(_ key: Key) -> APIFailure {
+    static func notScheduled(_ key: Key) -> APIFailure {
         let summary = "'\(key)' is not a scheduled job"
         guard key != ClusterAlerts.key else {
             return APIFailure(
@@ -293,19 +284,19 @@ final class ScheduleService {
         }
         return APIFailure(
             status: 409, summary: summary, why: "the job has no schedule",
-            next: "add 'schedule:' to the job and apply it, or run 'holdfast timers' to list "
-                + "the scheduled jobs", exit: .badData)
+            next: "repeat a one-time job with 'holdfast restart \(shell: key)', or run "
+                + "'holdfast timers' to list the scheduled jobs", exit: .badData)
     }
 
-    private static func missingCalendarError(_ key: Key) -> APIFailure {
+    static func missingCalendarError(_ key: Key) -> APIFailure {
         APIFailure(
-            status: 503, summary: "cannot list the next ticks of '\(key)'",
+            status: 503, summary: "cannot compute the ticks of '\(key)'",
             why: "this host cannot load the job's time zone",
             next: "install tzdata on this host, or use another host; 'holdfast status' has details",
             exit: .unavailable)
     }
 
-    private static func invalidTimeError(
+    fileprivate static func invalidTimeError(
         _ text: String, _ syntaxError: ScheduleSyntaxError, allowsDuration: Bool = false
     ) -> APIFailure {
         .badRequest(
@@ -317,13 +308,29 @@ final class ScheduleService {
     }
 }
 
+extension ScheduleTickDocumentBuilder {
+    /// Parses a user's time in the job's time zone.
+    func time(of text: String) throws(APIFailure) -> WallTime {
+        let zone = self.calendar?.schedule.zone ?? .utc
+        if let time = RelativeTimeFormatter(zone: zone, now: self.now).parse(text) { return time }
+        do {
+            return try TimestampFormat.parse(text, zone: zone, date: .start)
+        } catch {
+            throw ScheduleService.invalidTimeError(text, error)
+        }
+    }
+}
+
 extension APILoopNodeClient {
     /// Reads the outcomes that were trimmed from a job's record, or passes the response of a failed read.
     func earlierTicks(
         of key: Key, _ record: KeyRecord?,
         _ completion: @escaping (_ failure: NodeResponse?, [TickOutcome]) -> Void
     ) {
-        guard let state = record?.schedule, state.trimmedThrough != nil else {
+        guard let state = record?.schedule,
+            state.trimmedThrough != nil
+                || state.outcomes.count(where: \.isBackfill) == ScheduleState.keptBackfillCount
+        else {
             return completion(nil, [])
         }
         self.controllers.history(of: key, stale: false) { response, history in

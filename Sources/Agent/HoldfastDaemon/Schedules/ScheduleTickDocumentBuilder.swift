@@ -68,7 +68,8 @@ struct ScheduleTickDocumentBuilder {
             timer.next = Timestamp.format(next)
             timer.remainingSeconds = self.seconds(from: self.now, to: next)
         }
-        if let outcome = self.state.outcomes.last(where: { $0.kind != .redefined }) {
+        if let outcome = self.state.outcomes.last(where: { $0.kind != .redefined && !$0.isBackfill }
+        ) {
             let last = self.describe(outcome)
             timer.last = Timestamp.format(outcome.last)
             timer.elapsedSeconds = self.seconds(from: outcome.last, to: self.now)
@@ -252,7 +253,43 @@ struct ScheduleTickDocumentBuilder {
         document.count = outcome.count
         if outcome.first != outcome.last { document.through = self.text(outcome.last) }
         document.isManual = outcome.isManual
+        self.describe(outcome.request, in: &document)
         return document
+    }
+
+    private func describe(_ request: ManualRun.Summary?, in document: inout ScheduleTickDocument) {
+        guard let request else { return }
+        document.forTick = request.tick.map(self.text)
+        document.hasArguments = request.hasArguments ? true : nil
+        document.isBackfill = request.isBackfill ? true : nil
+    }
+
+    /// The latest result of each past tick that was run by hand, without arguments.
+    private var repetitions: [WallTime: TickRunResult] {
+        var results: [WallTime: TickRunResult] = [:]
+        for outcome in self.state.outcomes where outcome.request?.hasArguments == false {
+            guard let tick = outcome.request?.tick, case .ended(let run) = outcome.kind else {
+                continue
+            }
+            results[tick] = run
+        }
+        return results
+    }
+
+    /// Returns the latest ticks that failed or did not run, and that no manual run has made good, newest first.
+    func openTicks(limit: Int) -> [ScheduleTickDocument] {
+        let repetitions = self.repetitions
+        var ticks: [ScheduleTickDocument] = []
+        for outcome in self.state.outcomes.sorted(by: { $0.last > $1.last })
+        where !outcome.isManual && outcome.count > 0 {
+            if case .ended(let run) = outcome.kind, run.status == .succeeded { continue }
+            var cursor: WallTime? = outcome.last
+            while ticks.count < limit, let tick = cursor, tick >= outcome.first {
+                if repetitions[tick]?.status != .succeeded { ticks.append(self.explain(tick)) }
+                cursor = self.calendar?.schedule.previous(before: tick)
+            }
+        }
+        return ticks
     }
 
     /// Describes the tick of this job for which a tick of a dependent has waited in vain.
@@ -275,7 +312,7 @@ struct ScheduleTickDocumentBuilder {
     /// Returns whether a run of this job succeeded in a period.
     private func hasSucceeded(after start: WallTime, through end: WallTime) -> Bool {
         self.state.outcomes.contains {
-            guard case .ended(let run) = $0.kind else { return false }
+            guard case .ended(let run) = $0.kind, !$0.isBackfill else { return false }
             return start < run.endedAt && run.endedAt <= end && run.status == .succeeded
         }
     }
@@ -356,6 +393,7 @@ struct ScheduleTickDocumentBuilder {
         document.outcome = .held
         document.text += "; held until you run 'holdfast acknowledge'"
         document.isManual = held.run.isManual
+        self.describe(held.run.request?.summary, in: &document)
         return document
     }
 
@@ -372,6 +410,7 @@ struct ScheduleTickDocumentBuilder {
         document.attempts = run.attempt
         document.started = run.startedAt.map(Timestamp.format)
         document.isManual = run.isManual
+        self.describe(run.request?.summary, in: &document)
         return document
     }
 
@@ -384,6 +423,14 @@ struct ScheduleTickDocumentBuilder {
 
     /// Returns the outcome of the tick at `instant`, or an explanation of why it has none.
     func explain(_ instant: WallTime) -> ScheduleTickDocument {
+        var document = self.explainFirstOutcome(instant)
+        if let run = self.repetitions[instant] {
+            document.text += "; run by hand at \(self.text(run.startedAt)): \(Self.result(run))"
+        }
+        return document
+    }
+
+    private func explainFirstOutcome(_ instant: WallTime) -> ScheduleTickDocument {
         if let run = self.state.run, run.tick == instant { return self.describe(run) }
         if let held = self.state.held, held.run.tick == instant { return self.describe(held) }
         if self.state.queue.contains(instant) {

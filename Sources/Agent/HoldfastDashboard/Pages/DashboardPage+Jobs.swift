@@ -13,7 +13,8 @@ extension DashboardPage {
         package var timer: ScheduledJobDocument?
         package var nextTicks: [UpcomingTickList.Tick] = []
         /// The retained ticks, oldest first.
-        package var pastTicks: [ScheduleTickDocument] = []
+        /// The latest ticks that failed or did not run, newest first.
+        package var openTicks: [ScheduleTickDocument] = []
         /// The definition in the syntax of a jobs file, if the client may see it.
         package var definition: String?
         /// The revisions, newest first, each with the fields that differ from the one before.
@@ -123,7 +124,7 @@ extension DashboardPage {
         ]
         return self.render(
             "job", title: job.key, section: "jobs", refreshSeconds: 2,
-            Self.badge(job, timer: details.timer) + output + Self.ticks(details) + fields)
+            Self.badge(job, timer: details.timer) + output + self.ticks(details) + fields)
     }
 
     private func messages(_ details: JobDetails) -> [TemplateFields] {
@@ -204,21 +205,22 @@ extension DashboardPage {
         return rows.isEmpty ? nil : ["rows": rows]
     }
 
-    private static func ticks(_ details: JobDetails) -> TemplateFields {
+    private func ticks(_ details: JobDetails) -> TemplateFields {
         let next = details.nextTicks.map { tick -> TemplateFields in
             [
                 "tick": Self.tickText(tick.runs ?? tick.tick), "note": tick.note,
                 "remaining": "in \(Self.age(tick.remainingSeconds))",
             ]
         }
-        let omitted = details.pastTicks.filter {
-            [.skipped, .missed, .unknown].contains($0.outcome)
-        }
-        .suffix(5).reversed().map { tick -> TemplateFields in
-            [
-                "tick": Self.tickText(tick.tick)
-                    + (tick.count > 1 ? " and \(tick.count - 1) more" : ""),
-                "text": tick.text,
+        let omitted = details.openTicks.map { tick -> TemplateFields in
+            let time = Self.tickText(tick.tick)
+            return [
+                "tick": time, "text": self.readable(tick.text),
+                "buttons": details.job.desiredState != .running
+                    ? []
+                    : self.button(
+                        "run-tick", "Run", for: details.job.key, detail: tick.tick,
+                        question: "Run \(details.job.key) for the tick of \(time)?"),
             ]
         }
         return [

@@ -36,6 +36,24 @@ extension HoldfastClient {
         try await self.call(EndpointRequest(.runNow, key))
     }
 
+    /// Runs a scheduled job once for a past tick, with further arguments, or both.
+    ///
+    /// `tick` is in RFC 3339 format, or a local time such as `02:30` in the job's time zone.
+    ///
+    /// - Throws: The errors of ``runNow(_:)``. ``HoldfastError/Code/conflict`` also if `tick` is no
+    ///   past tick, or the job would ignore the arguments.
+    @discardableResult
+    public func runNow(_ key: String, at tick: String?, arguments: [String] = [])
+        async throws(HoldfastError) -> ScheduledJobDocument
+    {
+        guard !arguments.isEmpty else {
+            return try await self.call(EndpointRequest(.runNow, key).with(.pastTick, tick))
+        }
+        return try await self.call(
+            EndpointRequest(.runWithArguments, key, body: RunArguments(arguments)).with(
+                .pastTick, tick))
+    }
+
     /// Pauses the schedule of a job.
     ///
     /// The pause lasts for `duration`, or until ``resumeSchedule(_:)`` if it is `nil`. Other users

@@ -1,7 +1,8 @@
 /// The endpoints for scheduled jobs.
 extension AnyEndpoint {
     static let schedules: [AnyEndpoint] = [
-        listTimers, auditSchedules, nextTicks, explainTick, tickHistory, runNow, pauseSchedule,
+        listTimers, auditSchedules, nextTicks, explainTick, tickHistory, runWithArguments, runNow,
+        pauseSchedule,
         resumeSchedule, acknowledgeTick,
     ]
 
@@ -31,7 +32,14 @@ extension AnyEndpoint {
 
     package static let runNow = Endpoint(
         .post, "/v1/keys/{key}/run-now", permission: .write,
-        summary: "Run a scheduled job once, outside its schedule.", parameters: [.key],
+        summary: "Run a scheduled job once, outside its schedule.", parameters: [.key, .pastTick],
+        response: .json(ScheduledJobDocument.self))
+
+    package static let runWithArguments = Endpoint(
+        .post, "/v1/keys/{key}/run-now", selectedBy: .withArguments, permission: .write,
+        summary: "Run a scheduled job once, with further arguments.",
+        parameters: [.key, .pastTick],
+        body: .json(RunArguments.self, maxBytes: 128 * 1024),
         response: .json(ScheduledJobDocument.self))
 
     package static let pauseSchedule = Endpoint(
@@ -59,6 +67,9 @@ extension AnyParameter {
             orThrow: .badRequest(
                 "cannot look up the tick", why: "the parameter 'at' is missing",
                 next: "pass the time of the tick, such as '2026-07-01T12:00:00Z'"))
+    package static let pastTick = text(
+        "at", "The past tick to run, such as 2026-07-01T12:00:00Z. Default: the present time.")
+    package static let withArguments = flag("arguments", "The body has arguments for the job.")
     package static let pauseDuration = duration(
         "for", upTo: .seconds(366 * 86_400), "Duration of the pause. Default: until `resume`.")
     package static let note = text("note", "The reason, shown to other users.")

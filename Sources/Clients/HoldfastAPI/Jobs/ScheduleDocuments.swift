@@ -79,6 +79,14 @@ public struct ScheduledJobDocument: Codable, Hashable, Sendable {
     }
 }
 
+/// The body of `POST /v1/keys/KEY/run-now?arguments=1`.
+package struct RunArguments: Codable, Hashable, Sendable {
+    /// The arguments to add to the job's command.
+    package var arguments: [String]
+
+    package init(_ arguments: [String]) { self.arguments = arguments }
+}
+
 /// The response to `GET /v1/timers`, sorted by the time of the next run.
 package struct ScheduledJobList: Codable, Hashable, Sendable {
     /// The scheduled jobs, sorted by the time of their next run.
@@ -187,6 +195,14 @@ public struct ScheduleTickDocument: Codable, Hashable, Sendable {
     public var text: String
     /// Whether the run was requested with `holdfast run-now`.
     public var isManual: Bool
+    /// The past tick for which a manual run was requested.
+    ///
+    /// `tick` is then the time of the request.
+    public var forTick: String?
+    /// Set if a manual run has further arguments.
+    public var hasArguments: Bool?
+    /// Set if a manual run does not count for the job's health and for its dependents.
+    public var isBackfill: Bool?
     /// The host of the last attempt.
     public var host: String?
     /// The fencing token of the last attempt.
@@ -227,6 +243,9 @@ public struct ScheduleTickDocument: Codable, Hashable, Sendable {
         case outcome = "outcome"
         case text
         case isManual = "manual"
+        case forTick = "for_tick"
+        case hasArguments = "has_arguments"
+        case isBackfill = "backfill"
         case host, token, attempts, started, ended
         case lateSeconds = "late_seconds"
         case result, code, signal, cause

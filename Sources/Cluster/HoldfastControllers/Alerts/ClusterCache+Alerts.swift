@@ -66,6 +66,7 @@ extension ClusterCache {
         of key: Key, _ record: KeyRecord, _ candidates: [PlacementOrder.Candidate]?,
         at now: EventTime
     ) -> KeyAlert? {
+        let record = record.withoutBackfill
         if record.isTemplate, self.templateKeys[key]?.unheld.isEmpty == false,
             let spec = record.job?.spec, self.fitsNowhere(spec, candidates)
         {
@@ -89,7 +90,7 @@ extension ClusterCache {
                 "no tick runs, because no host that may run the job can load the time zone \(zone); "
                     + "'holdfast status' on those hosts has the cause")
         }
-        let hasMissedTick = record.schedule?.outcomes.last?.kind == .missed(.dependency)
+        let hasMissedTick = record.schedule?.latestOutcome?.kind == .missed(.dependency)
         if let dependency = self.unmetDependency(of: key, record, at: self.clusterTime(at: now)),
             // It is normal for a tick to wait for a long run of a scheduled dependency.
             dependency.reason != .tickInProgress || hasMissedTick,
@@ -160,7 +161,7 @@ extension ClusterCache {
                 after: max(state.decidedThrough, calendar.tick(dueAt: state.since)))
         else { return false }
         var oldest = tick
-        if let last = state.outcomes.last,
+        if let last = state.latestOutcome,
             last.kind == .missed(.drained)
                 || last.kind == .missed(.dependency)
                     && self.unmetDependency(of: key, record, at: time) != nil

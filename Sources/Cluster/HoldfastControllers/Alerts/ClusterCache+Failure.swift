@@ -27,8 +27,8 @@ extension ClusterCache {
     ///
     /// A missed tick is one, unless an earlier job of the chain shows the cause.
     private func isWaitingInChain(_ key: Key, _ record: KeyRecord, at time: WallTime) -> Bool {
-        let hasMissedTick = record.schedule?.outcomes.last?.kind == .missed(.dependency)
-        var (key, record) = (key, record)
+        let hasMissedTick = record.schedule?.latestOutcome?.kind == .missed(.dependency)
+        var (key, record) = (key, record.withoutBackfill)
         for _ in 0..<32 {
             guard let unmet = self.unmetDependency(of: key, record, at: time),
                 unmet.reason == .tickFailed || unmet.reason == .tickInProgress,

@@ -60,9 +60,13 @@ struct RunHistoryController: Controller {
         let now = chosen.record
         let outcome = now.lastOutcome?.token == before.lastOutcome?.token ? nil : now.lastOutcome
         let kept = now.schedule?.outcomes ?? []
-        let trimmed = (before.schedule?.outcomes ?? []).prefix {
-            !kept.contains(where: $0.hasSameStart)
-        }
+        let earlier = before.schedule?.outcomes ?? []
+        let oldest = earlier.prefix { !kept.contains(where: $0.hasSameStart) }
+        let trimmed =
+            oldest
+            + earlier[oldest.endIndex...].filter {
+                $0.isBackfill && !kept.contains(where: $0.hasSameStart)
+            }
         guard now.task == nil, !now.isTemplateKey, !before.isTemplateKey,
             outcome != nil || !trimmed.isEmpty || before.job != nil && now.job == nil
         else {

@@ -245,7 +245,8 @@ extension RequestedJobChange {
         case .move(let host): .requestMove(to: host, request: nonce)
         case .decideMove(let move): .move(move, move.token)
         case .pauseQueue(let pause): .pauseQueue(pause, request: nonce)
-        case .schedule(.runNow(let time)): .schedule(.runNow(request: nonce, at: time ?? now))
+        case .schedule(.runNow(let time, let manual)):
+            .schedule(.runNow(request: nonce, at: time ?? now, manual))
         case .schedule(.pause(let duration, let note)):
             .schedule(
                 .pause(

@@ -453,11 +453,12 @@ extension Node {
         guard let schedule = job.spec.schedule, let run = record.schedule?.run else {
             return job.spec
         }
-        var spec = job.spec
+        var spec = run.request?.job(job.spec) ?? job.spec
+        let tick = run.request?.tick ?? run.tick
         let zone = self.calendars.rules(of: schedule.zone) ?? .utc
         spec.environment += [
             EnvironmentVariable(
-                name: "HOLDFAST_TICK", value: TimestampFormat.format(run.tick, zone: zone)),
+                name: "HOLDFAST_TICK", value: TimestampFormat.format(tick, zone: zone)),
             EnvironmentVariable(name: "HOLDFAST_ATTEMPT", value: "\(run.attempt)"),
         ]
         return spec

@@ -87,6 +87,9 @@ extension KeyRecord {
     /// Fewer than `count` failures in a row are ignored, if another run will follow.
     package func alert(at now: WallTime, afterFailures count: UInt32 = 1) -> KeyAlert? {
         guard let job = self.job, job.isWanted else { return nil }
+        if self.schedule?.run?.isBackfill == true {
+            return self.withoutBackfill.alert(at: now, afterFailures: count)
+        }
         if let held = self.schedule?.held {
             return KeyAlert(
                 .held, token: held.result.token, host: held.result.host,
@@ -150,12 +153,17 @@ extension KeyRecord {
     /// The result of the latest tick that ran and finished.
     ///
     /// A running tick is ignored, because it may still fail.
-    private var lastTickResult: TickRunResult? { self.schedule?.lastRun?.result }
+    private var lastTickResult: TickRunResult? { self.schedule?.lastRun }
+
+    /// The token of the run that an overdue job has had last.
+    private var lastRunToken: Token {
+        (self.isScheduled ? self.lastTickResult?.token : self.lastOutcome?.token) ?? 0
+    }
 
     /// Returns whether the last `count` runs have failed, or all that the history still has.
     private func hasFailedTicks(_ count: UInt32) -> Bool {
         var remaining = count
-        for outcome in (self.schedule?.outcomes ?? []).reversed() {
+        for outcome in (self.schedule?.outcomesWithoutBackfills ?? []).reversed() {
             guard case .ended(let result) = outcome.kind, result.status != .none else { continue }
             guard result.status != .succeeded else { return false }
             remaining -= 1
@@ -183,26 +191,30 @@ extension KeyRecord {
     package func overdueAlert(at now: WallTime) -> KeyAlert? {
         if let until = self.scheduleBlockedUntil(at: now) {
             return KeyAlert(
-                .overdue, token: self.lastOutcome?.token ?? 0, host: nil, Self.blockedText(until))
+                .overdue, token: self.lastRunToken, host: nil, Self.blockedText(until))
         }
         guard let job, job.isWanted, let interval = job.spec.alertHooks.expectedEvery,
             self.isScheduled || !self.isRunning, !self.isPaused(at: now)
         else {
             return nil
         }
-        let successTimes = (self.schedule?.outcomes ?? []).compactMap { outcome -> WallTime? in
+        let successTimes = (self.schedule?.outcomesWithoutBackfills ?? []).compactMap {
+            outcome -> WallTime? in
             guard case .ended(let result) = outcome.kind, result.status == .succeeded else {
                 return nil
             }
             return result.endedAt
         }
-        let lastSuccess = self.lastOutcome.flatMap { $0.status == .succeeded ? $0.endedAt : nil }
+        let lastSuccess =
+            self.isScheduled
+            ? self.totals?.lastSuccessAt
+            : self.lastOutcome.flatMap { $0.status == .succeeded ? $0.endedAt : nil }
         let starts = [self.schedule?.since, self.schedule?.pause?.until, self.schedule?.resumedAt]
         guard let since = (successTimes + (starts + [lastSuccess]).compactMap(\.self)).max(),
             now.milliseconds - since.milliseconds > interval.wholeNanoseconds / 1_000_000
         else { return nil }
         return KeyAlert(
-            .overdue, token: self.lastOutcome?.token ?? 0, host: nil,
+            .overdue, token: self.lastRunToken, host: nil,
             "no successful run for more than \(DurationFormat.format(interval))")
     }
 
@@ -214,7 +226,9 @@ extension KeyRecord {
             job.spec.alertHooks.expectedEvery == nil, state.pause(at: now) == nil
         else { return nil }
         // A clock that was ahead may have left outcomes in the future.
-        let past = state.outcomes.lazy.filter { $0.last <= max(now, state.decidedThrough) }
+        let past = state.outcomes.lazy.filter {
+            !$0.isBackfill && $0.last <= max(now, state.decidedThrough)
+        }
         guard let latest = past.max(by: { $0.last < $1.last }), latest.last > state.since else {
             return nil
         }
@@ -234,7 +248,7 @@ extension KeyRecord {
             latest.count > 1
             ? "\(latest.count) ticks since \(first) were" : "the tick at \(first) was"
         return KeyAlert(
-            .overdue, token: self.lastOutcome?.token ?? 0, host: nil, "overdue: \(ticks) \(outcome)"
+            .overdue, token: self.lastRunToken, host: nil, "overdue: \(ticks) \(outcome)"
         )
     }
 

@@ -131,8 +131,16 @@ extension KeyRecord {
         calendar: (Key) -> TickCalendar? = { _ in nil }, isClosed: (SessionID) -> Bool
     ) -> [UnmetDependency] {
         let tick = self.tickForDependencies(tick)
+        let isBackfill = tick == nil && self.schedule?.run?.isBackfill == true
         return (self.job?.spec.dependencies ?? []).compactMap { key in
-            (record(key) ?? KeyRecord()).reasonToWait(forTick: tick, calendar(key), isClosed).map {
+            let dependency = record(key) ?? KeyRecord()
+            // The first runs of a chain can be backfills.
+            if isBackfill, dependency.isScheduled,
+                dependency.schedule?.lastSuccess(countsBackfills: true) != nil
+            {
+                return nil
+            }
+            return dependency.reasonToWait(forTick: tick, calendar(key), isClosed).map {
                 UnmetDependency(key: key, reason: $0)
             }
         }
@@ -146,7 +154,7 @@ extension KeyRecord {
     ) -> WallTime? {
         guard !unmet.contains(where: { $0.reason == .tickInProgress }) else { return now }
         return (self.job?.spec.dependencies ?? []).compactMap {
-            record($0)?.schedule?.lastRun?.result.endedAt
+            record($0)?.schedule?.lastRun?.endedAt
         }.max()
     }
 
@@ -171,7 +179,8 @@ extension KeyRecord {
         if hasSucceeded, self.hasEverSucceeded { return nil }
         guard self.job?.isWanted == true else { return .stopped }
         let isUndecided = latest.map { $0 > state.decidedThrough } ?? false
-        return state.run != nil || isUndecided && state.held == nil && state.pause(at: tick) == nil
+        let hasRun = state.run.map { !$0.isBackfill || !state.queue.isEmpty } == true
+        return hasRun || isUndecided && state.held == nil && state.pause(at: tick) == nil
             ? .tickInProgress : .tickFailed
     }
 
@@ -220,18 +229,22 @@ extension ScheduleState {
     /// schedule that was defined after it. It never stands for a later tick of an earlier schedule, up to
     /// the dependent's tick.
     fileprivate func hasSucceeded(since tick: WallTime?, for dependent: WallTime) -> Bool {
-        guard let (index, run) = self.lastRun, run.status == .succeeded else { return false }
-        let covered = max(self.outcomes[index].last, run.startedAt)
+        // mutant c17BackfillReleasesNothing: self.outcomes
+        let outcomes = self.outcomesWithoutBackfills
+        let index = outcomes.lastIndex { if case .ended = $0.kind { true } else { false } }
+        guard let index, case .ended(let run) = outcomes[index].kind, run.status == .succeeded
+        else { return false }
+        let covered = max(outcomes[index].last, run.startedAt)
         guard self.droppedAt ?? covered <= covered,
             !self.pendingTicks.contains(where: { covered < $0 && $0 <= dependent }),
-            !self.outcomes[(index + 1)...].contains(where: {
+            !outcomes[(index + 1)...].contains(where: {
                 $0.kind != .redefined && covered < $0.last && $0.first <= dependent
                     && covered < dependent
             })
         else { return false }
         guard let tick, covered < tick else { return true }
         return tick <= self.decidedThrough && !self.pendingTicks.contains(tick)
-            && self.outcomes[(index + 1)...].allSatisfy { $0.kind == .redefined }
+            && outcomes[(index + 1)...].allSatisfy { $0.kind == .redefined }
     }
 }
 

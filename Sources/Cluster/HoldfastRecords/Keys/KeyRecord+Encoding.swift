@@ -6,6 +6,19 @@ package import HoldfastCore
 extension KeyRecord {
     private static let format: UInt8 = 13
 
+    /// The trailing fields that an earlier release must not ignore, which precede those of the mark.
+    private static let requiredFields: [OptionalFieldCodec<Self>] = [
+        .init(
+            1, .manualRun, get: { ($0.schedule?.run ?? $0.schedule?.held?.run)?.request },
+            set: { record, request in
+                guard request != nil else { return }
+                record.schedule?.run?.request = request
+                record.schedule?.held?.run.request = request
+            })
+    ]
+    /// The trailing fields that follow those of the mark.
+    private static let noteFields = TickNotes.fields(from: 131)
+
     package var bytes: [UInt8] {
         var out = ByteWriter(reserving: 256)
         out.write(Self.format)
@@ -29,7 +42,11 @@ extension KeyRecord {
         out.writeVarint(self.definitionToken)
         out.write(self.mark) { $0.write($1) }
         out.write(self.writers)
+        if self.schedule != nil { out.write(trailing: Self.requiredFields, of: self) }
         if let mark = self.mark { out.write(trailing: DeploymentMark.trailingFields, of: mark) }
+        if let state = self.schedule {
+            out.write(trailing: Self.noteFields, of: TickNotes(of: state.outcomes))
+        }
         out.write(self.unknownFields)
         return out.bytes
     }
@@ -73,9 +90,14 @@ extension KeyRecord {
         self.definitionToken = try input.varint()
         if try input.bool() { self.mark = try input.deploymentMark(decodeSpec) }
         self.requests = Requests(lastRequest, try input.recentWriters())
-        if let mark = self.mark {
-            self.mark = try input.read(trailing: DeploymentMark.trailingFields, into: mark)
-        }
+        guard input.remaining > 0 else { return }
+        self = try input.read(trailing: Self.requiredFields, into: self)
+        // An earlier release keeps these fields even if it drops the mark.
+        let mark = try input.read(
+            trailing: DeploymentMark.trailingFields, into: self.mark ?? DeploymentMark(0, .keep))
+        if self.mark != nil { self.mark = mark }
+        let notes = try input.read(trailing: Self.noteFields, into: TickNotes())
+        if let state = self.schedule { self.schedule?.outcomes = notes.added(to: state.outcomes) }
         self.unknownFields = try input.finishWithUnknownFields()
     }
 }

@@ -17,9 +17,10 @@ extension KeyRecord {
     /// Ends a holding with its host's exit report, and decides whether and when the job restarts
     /// (C3).
     mutating func endHolding(_ holder: Holder, _ report: KeyRecordChange.ExitReport) {
+        let isBackfill = self.schedule?.run?.isBackfill == true
         defer {
             self.updateMoveAfterRun()
-            self.addLastRunToTotals(of: holder)
+            if !isBackfill { self.addLastRunToTotals(of: holder) }
             self.updateMarkAfterRun(of: holder, hasUntriedHost: report.hasUntriedHost)
             self.settleTemplateKey(after: holder)
         }
@@ -90,9 +91,10 @@ extension KeyRecord {
     ///
     /// The exit status of its process is unknown.
     mutating func loseHolding(_ holder: Holder, at now: WallTime) {
+        let isBackfill = self.schedule?.run?.isBackfill == true
         defer {
             self.updateMoveAfterRun()
-            self.addLastRunToTotals(of: holder)
+            if !isBackfill { self.addLastRunToTotals(of: holder) }
             self.updateMarkAfterRun(of: holder, hasUntriedHost: false)
             self.settleTemplateKey(after: holder)
         }

@@ -23,6 +23,7 @@ package struct RunHistoryRecord: StoredRecord, Hashable, Sendable {
                 try r.packedOutcomes(limit: Self.maximumTickCount)
             }, default: [], get: { $0.ticks }, set: { $0.ticks = $1 })
     ]
+    private static let noteFields = TickNotes.fields(from: 129)
 
     /// The outcomes of the runs, sorted by fencing token.
     package private(set) var runs: [RunOutcome] = []
@@ -103,6 +104,7 @@ package struct RunHistoryRecord: StoredRecord, Hashable, Sendable {
             out.write(Self.version)
             out.write(list: kept.runs) { $0.write($1) }
             out.write(trailing: Self.trailingFields, of: kept)
+            out.write(trailing: Self.noteFields, of: TickNotes(of: kept.ticks))
             out.write(self.unknownFields)
             if out.count <= Limits.entryBytes || kept.runs.isEmpty { return out.bytes }
             kept.removeRuns(through: kept.runs[max(1, kept.runs.count / 8) - 1].token)
@@ -116,6 +118,8 @@ package struct RunHistoryRecord: StoredRecord, Hashable, Sendable {
             try r.runOutcome()
         }
         self = try input.read(trailing: Self.trailingFields, into: self)
+        self.ticks = try input.read(trailing: Self.noteFields, into: TickNotes()).added(
+            to: self.ticks)
         self.unknownFields = try input.finishWithUnknownFields()
     }
 }

@@ -175,7 +175,7 @@ extension KeyRecord {
         var outcomes = state.queue.map { TickOutcome($0, .missed(.unknown)) }
         // With `on_lost: hold`, losing the holder holds the tick until it is acknowledged.
         if let run = state.run, run.token == nil || policy.onLost != .hold {
-            outcomes.insert(TickOutcome(run.tick, isManual: run.isManual, .missed(.unknown)), at: 0)
+            outcomes.insert(TickOutcome(of: run, .missed(.unknown)), at: 0)
             state.run = nil
         }
         state.queue = []

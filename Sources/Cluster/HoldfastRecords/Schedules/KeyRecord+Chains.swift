@@ -25,11 +25,13 @@ extension KeyRecord {
     ///   - record: Returns the known record of a key.
     ///   - candidate: Returns a host with its last known labels.
     /// - Returns: The last successful run of the followed job, unless `hosts.require` excludes its host.
+    ///   Only a manual run follows a backfill.
     package func followedRun(
         record: (Key) -> KeyRecord?, candidate: (HostName) -> PlacementOrder.Candidate?
     ) -> FollowedRun? {
         guard let key = self.followedKey(record: record),
-            let host = record(key)?.schedule?.lastSuccess?.host,
+            let host = record(key)?.schedule?.lastSuccess(
+                countsBackfills: self.schedule?.run?.isManual == true)?.host,
             self.mayFollow(to: host, candidate: candidate)
         else { return nil }
         return FollowedRun(key: key, host: host)
@@ -53,9 +55,9 @@ extension JobSpec {
 }
 
 extension ScheduleState {
-    /// The latest successful run that the history has.
-    var lastSuccess: TickRunResult? {
-        for outcome in self.outcomes.reversed() {
+    /// Returns the latest successful run that the history has.
+    func lastSuccess(countsBackfills: Bool) -> TickRunResult? {
+        for outcome in self.outcomes.reversed() where countsBackfills || !outcome.isBackfill {
             if case .ended(let run) = outcome.kind, run.status == .succeeded { return run }
         }
         return nil

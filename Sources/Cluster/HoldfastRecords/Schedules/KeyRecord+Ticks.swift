@@ -68,7 +68,7 @@ extension KeyRecord {
             let kind = last.map(TickOutcome.Kind.ended)
             state.record(
                 TickOutcome(
-                    run.tick, isManual: run.isManual,
+                    of: run,
                     kind ?? .skipped(run.cancellation == .replaced ? .replaced : .stopped)))
             state.startNextQueuedTick(policy, at: attempt.endedAt)
         }

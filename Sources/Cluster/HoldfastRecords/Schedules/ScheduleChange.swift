@@ -12,7 +12,7 @@ package enum ScheduleChange: Hashable, Sendable {
     /// C7).
     case decideTicks(DueTickDecisionPlan, session: SessionID, nonce: Nonce, at: WallTime)
     /// Runs the job once immediately, independently of its schedule.
-    case runNow(request: Nonce, at: WallTime)
+    case runNow(request: Nonce, at: WallTime, ManualRun? = nil)
     case pause(until: WallTime?, note: String, request: Nonce, at: WallTime)
     /// Ends a pause, or else releases a schedule that is blocked because the clocks were set back.
     ///
@@ -23,7 +23,7 @@ package enum ScheduleChange: Hashable, Sendable {
 
     var request: Nonce? {
         switch self {
-        case .declare(_, let request, _), .runNow(let request, _),
+        case .declare(_, let request, _), .runNow(let request, _, _),
             .pause(_, _, let request, _), .resume(let request, _, _),
             .acknowledge(_, let request, _):
             request
@@ -50,14 +50,18 @@ package enum ScheduleChange: Hashable, Sendable {
             return Self.declare(spec, request, now, counter: counter, &next)
         case .decideTicks(let plan, let session, let nonce, let now):
             return Self.decideTicks(plan, session, nonce, now, &next, counter, isClosed)
-        case .runNow(let request, let now):
+        case .runNow(let request, let now, var manual):
             guard next.isScheduled, var state = next.schedule else {
                 return .keep(Self.refusal(of: next))
             }
             guard next.job?.isWanted == true else { return .keep(.notWanted) }
-            if next.holder == nil, !next.canStart(at: now) { state.yieldToManualRun() }
+            if let tick = manual?.tick, state.hasDecidedTick(after: tick) {
+                manual?.isBackfill = true
+            }
+            if next.holder == nil, !next.canStart(at: now) { state.yield(to: manual) }
             guard !state.isBusy, next.holder == nil else { return .keep(.running) }
             state.run = UnfinishedTick(tick: now, isManual: true)
+            state.run?.request = manual
             next.schedule = state
             next.delay = .zero
             next.lastRequest = request

@@ -54,7 +54,10 @@ extension ByteWriter {
             self.writeHeader(2, nonce, now)
             self.write(session)
             self.write(plan)
-        case .runNow(let request, let now): self.writeHeader(3, request, now)
+        case .runNow(let request, let now, nil): self.writeHeader(3, request, now)
+        case .runNow(let request, let now, let manual?):
+            self.writeHeader(7, request, now)
+            ByteCodec.manualRun.write(&self, manual)
         case .pause(let until, let note, let request, let now):
             self.writeHeader(4, request, now)
             self.write(until) { $0.write($1) }
@@ -153,6 +156,7 @@ extension ByteReader {
                 note: try self.text(limit: Limits.noteBytes), request: nonce, at: now)
         case 5: return .resume(request: nonce, at: now, isTimeConfirmed: try self.bool())
         case 6: return .acknowledge(again: try self.bool(), request: nonce, at: now)
+        case 7: return .runNow(request: nonce, at: now, try ByteCodec.manualRun.read(&self))
         default: throw .unknown
         }
     }

@@ -35,12 +35,16 @@ extension ScheduleState {
         _ tick: WallTime, following previous: WallTime, _ schedule: JobSchedule, isCatchUp: Bool
     ) {
         // Catch-up ticks are always queued, regardless of the overlap policy.
-        if isCatchUp || (schedule.missed.run == .all && self.queue.first != nil) {
-            self.enqueue(
-                tick, following: previous,
-                atMost: max(Int(schedule.missed.maximumCount), self.queueLimit(schedule)))
-            return
+        let isQueued = isCatchUp || (schedule.missed.run == .all && self.queue.first != nil)
+        let limit = max(isQueued ? Int(schedule.missed.maximumCount) : 1, self.queueLimit(schedule))
+        // mutant c7TickOutlastsBackfill: false
+        if self.run?.isBackfill == true {
+            while self.queue.count >= limit {
+                self.record(TickOutcome(self.queue.removeFirst(), .skipped(.replaced)))
+            }
+            return self.queue.append(tick)
         }
+        guard !isQueued else { return self.enqueue(tick, following: previous, atMost: limit) }
         switch schedule.overlap {
         case .skip:
             self.record(
@@ -86,23 +90,26 @@ extension ScheduleState {
         _ run: UnfinishedTick, _ reason: TickOutcome.SkipReason
     ) {
         let kind = run.lastResult.map(TickOutcome.Kind.ended) ?? .skipped(reason)
-        self.record(TickOutcome(run.tick, isManual: run.isManual, kind))
+        self.record(TickOutcome(of: run, kind))
     }
 
     /// Starts the oldest queued tick, unless another tick is running or held.
+    ///
+    /// The latest tick is never too old after a backfill.
     mutating func startNextQueuedTick(_ schedule: JobSchedule?, at now: WallTime) {
         guard self.run == nil, self.held == nil else { return }
-        let maximumAge = schedule?.maximumQueuedAge
+        let followsBackfill = self.outcomes.last?.isBackfill == true
         while !self.queue.isEmpty {
             let tick = self.queue.removeFirst()
+            let mayExpire = !followsBackfill || !self.queue.isEmpty
             let age = Duration.milliseconds(now.milliseconds - tick.milliseconds)
             if schedule == nil {
                 self.record(TickOutcome(tick, .skipped(.stopped)))
-            } else if let maximumAge, age > maximumAge {
+            } else if mayExpire, let maximumAge = schedule?.maximumQueuedAge, age > maximumAge {
                 self.record(TickOutcome(tick, .skipped(.tooOld)))
             } else {
                 self.run = UnfinishedTick(tick: tick)
-                self.run?.wasQueued = true
+                self.run?.wasQueued = mayExpire
                 return
             }
         }
@@ -149,12 +156,24 @@ extension ScheduleState {
     }
 
     /// Trims the history to the latest `limit` tick outcomes.
+    ///
+    /// Backfills have a limit of their own, so that they displace nothing that decides an alert.
     mutating func trimHistory(to limit: UInt32) {
-        let surplus = self.outcomes.count - Int(limit)
-        guard surplus > 0 else { return }
-        let newest = self.outcomes.prefix(surplus).map(\.last).max()
-        if let newest { self.trimmedThrough = max(self.trimmedThrough ?? newest, newest) }
-        self.outcomes.removeFirst(surplus)
+        var backfills = self.outcomes.count(where: \.isBackfill)
+        var surplus = self.outcomes.count - backfills - Int(limit)
+        guard surplus > 0 || backfills > Self.keptBackfillCount else { return }
+        var newest = self.trimmedThrough
+        self.outcomes.removeAll { outcome in
+            if outcome.isBackfill {
+                guard surplus > 0 || backfills > Self.keptBackfillCount else { return false }
+                backfills -= 1
+            } else {
+                guard surplus > 0 else { return false }
+                (surplus, newest) = (surplus - 1, max(newest ?? outcome.last, outcome.last))
+            }
+            return true
+        }
+        self.trimmedThrough = newest
     }
 
     /// Acknowledges a held tick.
@@ -174,7 +193,7 @@ extension ScheduleState {
             self.run?.lastResult = held.result
         } else {
             self.record(
-                TickOutcome(held.run.tick, isManual: held.run.isManual, .ended(held.result)))
+                TickOutcome(of: held.run, .ended(held.result)))
             self.startNextQueuedTick(schedule, at: now)
         }
         if let limit = schedule?.historyLimit { self.trimHistory(to: limit) }
@@ -200,9 +219,17 @@ extension ScheduleState {
     mutating func restart(at now: WallTime) { self.since = max(self.decidedThrough, now) }
 
     /// Ends a tick that is only waiting for a pause to end, so that a manual run can start.
-    mutating func yieldToManualRun() {
+    ///
+    /// A backfill does not stand for that tick, so it only returns one that has never run to the queue.
+    mutating func yield(to request: ManualRun?) {
         guard let run = self.run else { return }
-        self.recordFinalOutcome(run, .replaced)
+        if request?.isBackfill != true {
+            self.recordFinalOutcome(run, .replaced)
+        } else if run.lastResult == nil, self.queue.count < Limits.queuedTickCount {
+            self.queue.insert(run.tick, at: 0)
+        } else {
+            return
+        }
         self.run = nil
     }
 
@@ -210,6 +237,6 @@ extension ScheduleState {
     mutating func discardHeldTick() {
         guard let held = self.held else { return }
         self.held = nil
-        self.record(TickOutcome(held.run.tick, isManual: held.run.isManual, .ended(held.result)))
+        self.record(TickOutcome(of: held.run, .ended(held.result)))
     }
 }

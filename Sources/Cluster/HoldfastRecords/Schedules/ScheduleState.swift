@@ -48,10 +48,12 @@ package struct ScheduleState: Hashable, Sendable {
         self.pause.flatMap { $0.lasts(beyond: now) ? $0 : nil }
     }
 
-    /// The latest run that has ended, with its position in `outcomes`.
-    package var lastRun: (index: Int, result: TickRunResult)? {
-        for index in self.outcomes.indices.reversed() {
-            if case .ended(let result) = self.outcomes[index].kind { return (index, result) }
+    /// The latest run that has ended, other than a backfill.
+    package var lastRun: TickRunResult? {
+        for outcome in self.outcomes.reversed() {
+            // mutant c7BackfillChangesNoAlert: false
+            let isIgnored = outcome.isBackfill
+            if !isIgnored, case .ended(let result) = outcome.kind { return result }
         }
         return nil
     }
@@ -89,11 +91,15 @@ package struct UnfinishedTick: Hashable, Sendable {
     package var wasQueued = false
     /// The result of the latest attempt that was launched.
     package var lastResult: TickRunResult?
+    /// The past tick and the arguments of a manual run, whose `tick` is the time of its request.
+    @Indirect package var request: ManualRun?
 
     package init(tick: WallTime, isManual: Bool = false) {
         self.tick = tick
         self.isManual = isManual
     }
+
+    package var isBackfill: Bool { self.request?.isBackfill == true }
 }
 
 /// A tick that was lost with its host and awaits acknowledgment, because the job has
@@ -176,6 +182,10 @@ package struct TickOutcome: Hashable, Sendable {
     package var count: UInt32
     package var isManual: Bool
     package var kind: Kind
+    /// What a manual run was for, unless it was a plain `run-now`.
+    @Indirect package var request: ManualRun.Summary?
+
+    package var isBackfill: Bool { self.request?.isBackfill == true }
 
     package init(
         first: WallTime, last: WallTime, count: UInt32, isManual: Bool = false, kind: Kind
@@ -189,6 +199,11 @@ package struct TickOutcome: Hashable, Sendable {
 
     package init(_ tick: WallTime, isManual: Bool = false, _ kind: Kind) {
         self.init(first: tick, last: tick, count: 1, isManual: isManual, kind: kind)
+    }
+
+    package init(of run: UnfinishedTick, _ kind: Kind) {
+        self.init(run.tick, isManual: run.isManual, kind)
+        self.request = run.request?.summary
     }
 
     /// Returns whether `other` is the same entry of a history, whose range may have grown.
@@ -241,7 +256,7 @@ extension ScheduleState {
     /// The median duration of the recorded runs that exited by themselves or timed out, rounded up
     /// to 100 ms.
     package var typicalRunDuration: Duration? {
-        let durations = self.outcomes.compactMap { outcome -> Int64? in
+        let durations = self.outcomesWithoutBackfills.compactMap { outcome -> Int64? in
             guard case .ended(let result) = outcome.kind, result.ranUninterrupted else {
                 return nil
             }

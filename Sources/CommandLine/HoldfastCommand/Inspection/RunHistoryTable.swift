@@ -143,7 +143,12 @@ extension RunHistoryTable.Row {
         let hasRun = tick.started != nil
         if tick.count > 1 { outcome = "\(tick.count) ticks \(outcome)" }
         if hasRun, let attempts = tick.attempts, attempts > 1 { outcome += ", attempt \(attempts)" }
-        if tick.isManual { outcome += " (manual)" }
+        if tick.isManual {
+            outcome +=
+                " (\(tick.isBackfill == true ? "backfill" : "manual")"
+                + (tick.forTick.map { " for \(formatter.replacingTimestamps(in: $0))" } ?? "")
+                + (tick.hasArguments == true ? ", with arguments)" : ")")
+        }
         self.init(
             started: tick.started.flatMap(Timestamp.parse) ?? time,
             ended: tick.ended.flatMap(Timestamp.parse), tick: time, host: tick.host ?? "",

@@ -4,17 +4,27 @@ internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCalendar
 internal import HoldfastCore
+internal import Synchronization
 
 /// `holdfast run-now`: runs a scheduled job once, outside of its schedule.
 struct RunNowCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "run-now",
         abstract: "Run a scheduled job once, outside of its schedule.",
+        usage: "holdfast run-now KEY … [options] [-- ARGUMENT …]",
         discussion: """
             The request is refused if the job is already running. If a tick (scheduled run) is \
             due during the manual run, the schedule's 'overlap' setting applies.
 
-            With --wait, the command waits for the run and its retries. The exit status is then \
+            With --at, the job gets that past tick in HOLDFAST_TICK. Arguments after '--' are added \
+            to its command. With either, the command waits for its turn, and then as with --wait.
+
+            A run with arguments, or for a tick before the latest, is a backfill. It neither causes \
+            nor clears an alert, and releases no dependent. The latest tick that falls due \
+            meanwhile runs after it.
+
+            With --wait, the command waits for the run and its retries, and shows their output on \
+            standard error. The exit status is then \
             that of the last attempt, or 128 plus its signal number. It is 0 for every code in \
             'success_codes', 127 if the job could not start, and 74 if its host was lost. It is 1 \
             if the run was skipped, or was cut short and exited with 0. Ctrl-C and --timeout do \
@@ -24,23 +34,32 @@ struct RunNowCommand: ParsableCommand {
               0   The run was requested.
               1   The job is stopped.
               4   The job does not exist.
-              65  The job has no schedule.
+              65  The job has no schedule, the time is no past tick, or the job would
+                  ignore the arguments.
               75  The job is already running, or --timeout expired.
 
             EXAMPLES:
               # Run a nightly job now.
               holdfast run-now nightly-invoice
 
+              # Repeat last night's run, which has failed.
+              holdfast run-now nightly-invoice --at 04:30
+
+              # Run it with an option.
+              holdfast run-now nightly-invoice -- --dry-run
+
               # Deploy only if a backup succeeds within an hour.
               holdfast run-now backup --wait --timeout 1h && ./deploy.sh
             """)
 
-    /// How long to keep asking while the agent or the quorum is unavailable.
-    private static let outageTimeout = Duration.seconds(60)
-    private static let pollInterval = Duration.milliseconds(200)
-
     @Argument(help: JobSelection.help, completion: .keys, transform: KeyPattern.argument)
-    var keys: [KeyPattern]
+    var keys: [KeyPattern] = []
+
+    @Option(
+        help: .init(
+            "The past tick to run, such as 04:30, 'yesterday 04:30' or '2026-07-01 04:30', in the "
+                + "job's time zone.", valueName: "time"))
+    var at: String?
 
     @Flag(help: "Wait for the run to finish, and exit with its status.")
     var wait = false
@@ -55,25 +74,62 @@ struct RunNowCommand: ParsableCommand {
 
     @OptionGroup var connection: ConnectionOptions
 
+    @Argument(
+        parsing: .postTerminator,
+        help: .init("Further arguments for the job's command, after '--'.", valueName: "argument"))
+    var words: [String] = []
+
+    /// The job's arguments.
+    ///
+    /// If no name precedes `--`, the words after it are the names.
+    private var arguments: [String] { self.keys.isEmpty ? [] : self.words }
+    private var isByHand: Bool { self.at != nil || !self.arguments.isEmpty }
+
     func validate() throws {
-        guard let option = self.keys.dropFirst().first(where: { $0.prefix.hasPrefix("-") }) else {
-            return
+        guard !self.keys.isEmpty || !self.words.isEmpty else {
+            throw ValidationError("Missing expected argument '<key> ...'")
         }
-        throw ValidationError(
-            "run-now cannot pass '\(option.prefix)' to the job, which always runs its own command; "
-                + "for runs with arguments, use a queue and 'holdfast queue add'")
     }
 
     func run() throws {
         let client = try self.connection.client()
-        let jobs = try JobSelection(self.keys, to: "run", client) { $0.timeZone != nil }
+        let patterns = self.keys.isEmpty ? try self.words.map(KeyPattern.argument) : self.keys
+        let jobs = try JobSelection(patterns, to: "run", client) { $0.timeZone != nil }
         client.warnOfHold()
         try jobs.forEachUntilFailure { try self.run($0, client) }
     }
 
+    /// Requests the run.
+    ///
+    /// With --at or arguments, it waits while another run is in progress.
+    private func request(_ key: Key, _ client: HoldfastClient) throws(APIFailure)
+        -> ScheduledJobDocument
+    {
+        var isWaiting = false
+        while true {
+            do {
+                return try client.wait {
+                    try await $0.runNow(key.text, at: self.at, arguments: self.arguments)
+                }
+            } catch {
+                // Any other error may have followed the start of the run.
+                guard self.isByHand, error.status == 409, error.exitStatus == .temporary else {
+                    throw error
+                }
+                if !exchange(&isWaiting, with: true) {
+                    Output.error("holdfast: waiting for the present run of '\(key)' to end")
+                }
+                repeat {
+                    guard CommandDeadline.remaining != .zero else { throw error }
+                    usleep(200_000)
+                } while (try? client.send(EndpointRequest(.getKey, key.text)))?.isBusy == true
+            }
+        }
+    }
+
     private func run(_ key: Key, _ client: HoldfastClient) throws {
-        let timer = try client.wait { try await $0.runNow(key.text) }
-        guard self.wait else {
+        let timer = try self.request(key, client)
+        guard self.wait || self.isByHand else {
             guard !self.json else { return try Output.json(timer) }
             return Output.line(
                 "requested a run of '\(key)'; see 'holdfast history \(shell: key)' for "
@@ -82,8 +138,14 @@ struct RunNowCommand: ParsableCommand {
         let time = timer.manualTick ?? ""
         // The times are in the job's zone, like those of 'history'.
         let formatter = RelativeTimeFormatter.of(zone: timer.timeZone)
-        let tick = try TerminalWaitNotice.during("\(key) to finish") {
-            try self.waitForOutcome(of: key, at: time, formatter, client)
+        var watcher = ManualRunWatcher(key, formatter, client)
+        let notice = Mutex(LeftoverNotice())
+        let reportLeftovers: @Sendable () -> String? = {
+            notice.withLock { $0.check(client) { [key.text] } }
+            return nil
+        }
+        let tick = try TerminalWaitNotice.during("\(key) to finish", progress: reportLeftovers) {
+            try watcher.outcome(ofRunAt: time)
         }
         let status = Self.exitStatus(of: tick)
         if self.json { try Output.json(tick) }
@@ -100,45 +162,6 @@ struct RunNowCommand: ParsableCommand {
         throw ExitCode(status)
     }
 
-    /// Waits until the manual run that was requested at `time` has an outcome.
-    private func waitForOutcome(
-        of key: Key, at time: String, _ formatter: RelativeTimeFormatter, _ client: HoldfastClient
-    ) throws(APIFailure)
-        -> ScheduleTickDocument
-    {
-        var (answeredAt, state) = (ContinuousClock.now, "")
-        var leftovers = LeftoverNotice()
-        while true {
-            do {
-                let tick = try client.send(
-                    EndpointRequest(.explainTick, key.text).with(.tickTime, time))
-                guard tick.isManual else {
-                    state = "it is no longer in the history; raise 'history_limit'"
-                    break
-                }
-                guard [.pending, .running].contains(tick.outcome) else { return tick }
-                leftovers.check(client) { [key.text] }
-                (answeredAt, state) = (
-                    .now,
-                    "it is "
-                        + TerminalSanitizer.sanitize(formatter.replacingTimestamps(in: tick.text))
-                )
-            } catch {
-                state = "\(error.summary): \(error.why)"
-                // The run continues while the agent restarts.
-                guard [.unavailable, .temporary].contains(error.exitStatus),
-                    answeredAt.duration(to: .now) < Self.outageTimeout
-                else { break }
-            }
-            guard CommandDeadline.remaining != .zero else { break }
-            usleep(useconds_t(Self.pollInterval / .microseconds(1)))
-        }
-        throw APIFailure(
-            status: 504, summary: "stopped waiting for the run of '\(key)'", why: state,
-            next: "the run was not canceled; see 'holdfast history \(shell: key)' for its "
-                + "result", exit: .temporary)
-    }
-
     /// Returns the exit status for a run that has an outcome, which is 0 only after a success.
     static func exitStatus(of tick: ScheduleTickDocument) -> Int32 {
         switch tick.outcome {
@@ -150,4 +173,9 @@ struct RunNowCommand: ParsableCommand {
             return status == 0 ? ExitStatusCode.negative.rawValue : status
         }
     }
+}
+
+extension KeyDocument {
+    /// Whether a scheduled job has a run, or one is about to start.
+    fileprivate var isBusy: Bool { self.token != nil || [.pending, .backoff].contains(self.phase) }
 }

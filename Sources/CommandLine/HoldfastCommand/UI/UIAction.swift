@@ -5,6 +5,7 @@ internal import HoldfastCore
 /// A button of the dashboard, named by the form field `do`.
 enum UIAction: String, CaseIterable {
     case runNow = "run-now"
+    case runTick = "run-tick"
     case stopRun = "stop-run"
     case restart, stop, start, pause, resume
     case pauseQueue = "pause-queue"
@@ -21,7 +22,7 @@ enum UIAction: String, CaseIterable {
 
     /// Sends the API request of this action, and returns a sentence that describes the result.
     ///
-    /// `key` names a job, a queue or a host. `detail` is the ID of a task, a run's token or a revision number.
+    /// `key` names a job, a queue or a host. `detail` is the ID of a task, a tick, a run's token or a revision number.
     ///
     /// - Throws: `HoldfastError` if the request fails, or the agent does not permit it.
     func perform(on key: String, detail: String, with client: HoldfastClient) async throws -> String
@@ -43,6 +44,9 @@ enum UIAction: String, CaseIterable {
         case .runNow:
             _ = try await client.call(EndpointRequest(.runNow, key))
             return "Requested a run of '\(key)'."
+        case .runTick:
+            _ = try await client.runNow(key, at: detail)
+            return "Requested a run of '\(key)' for the tick \(detail)."
         case .pause:
             _ = try await client.call(EndpointRequest(.pauseSchedule, key))
             return "Paused the schedule of '\(key)'."

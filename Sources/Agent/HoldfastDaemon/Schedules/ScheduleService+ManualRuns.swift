@@ -1,0 +1,140 @@
+import HoldfastAPI
+import HoldfastControllers
+import HoldfastCore
+import HoldfastNode
+import HoldfastRecords
+import HoldfastServer
+
+/// Serves `run-now`, for the present time, for a past tick or with arguments.
+extension ScheduleService {
+    func registerManualRuns(with router: Router, policy: HostJobLaunchPolicy) {
+        router.handle(.runNow) { self.run($0, arguments: []) }
+        router.handle(.runWithArguments) { request in
+            let (key, rights) = (request[.key], PrivilegeEscalationCheck(for: request, policy))
+            var spec =
+                request.role == .operator ? self.node.cache.keys[key]?.record.job?.spec : nil
+            spec?.role = .operator
+            let jobs = spec.map { [(key, $0)] } ?? []
+            request.decode(inBackground: !jobs.isEmpty) { body in
+                try Self.validate(body.arguments)
+                if !body.arguments.isEmpty { try rights.check(jobs, action: "pass arguments to") }
+                return body.arguments
+            } then: {
+                self.run(request, arguments: $0)
+            }
+        }
+    }
+
+    private static func validate(_ arguments: [String]) throws(APIFailure) {
+        guard arguments.count <= ManualRun.argumentCount,
+            arguments.reduce(0, { $0 + $1.utf8.count }) <= ManualRun.argumentBytes
+        else {
+            throw .invalidBody(
+                "arguments",
+                "a run has at most \(ManualRun.argumentCount) arguments with "
+                    + "\(ManualRun.argumentBytes) bytes in total")
+        }
+        guard !arguments.contains(where: { $0.utf8.contains(0) }) else {
+            throw .invalidBody("arguments", "an argument cannot contain a NUL character")
+        }
+    }
+
+    private func run<Body>(_ request: APIRequest<Body, ScheduledJobDocument>, arguments: [String]) {
+        let (key, time) = (request[.key], request[.pastTick])
+        let action =
+            "run-now" + (time.map { " --at \(TerminalSanitizer.shellQuote($0))" } ?? "")
+            + (arguments.isEmpty ? "" : " with arguments")
+        let reply = request.audited(action, key: key)
+        func submit(_ run: ManualRun?) {
+            let now = self.node.cache.clusterTime(at: NodeDriver.now())
+            self.change(key, .runNow(at: now, run), reply)
+        }
+        guard time != nil || !arguments.isEmpty else { return submit(nil) }
+        if let failure = self.context.upgradeFailure(
+            "cannot run '\(key)'", feature: "a run with --at or with arguments")
+        {
+            return reply(.failure(failure))
+        }
+        self.describe(
+            key, "run",
+            { (result: Result<ManualRun, APIFailure>) in
+                switch result {
+                case .success(let run): submit(run)
+                case .failure(let failure): reply(.failure(failure))
+                }
+            }
+        ) { builder, _ in
+            Result { () throws(APIFailure) in
+                try builder.manualRun(at: time, arguments: arguments, as: request.role)
+            }
+        }
+    }
+}
+
+extension ScheduleTickDocumentBuilder {
+    /// Returns the run that a client asks for.
+    ///
+    /// - Throws: `APIFailure` if the time is no decided tick, or the job would ignore an argument.
+    fileprivate func manualRun(at time: String?, arguments: [String], as role: JobRole)
+        throws(APIFailure) -> ManualRun
+    {
+        guard let spec = self.record.job?.spec, spec.schedule != nil else {
+            throw ScheduleService.notScheduled(self.key)
+        }
+        guard arguments.isEmpty || spec.adding(arguments) != nil else {
+            let hasCommand = spec.container?.command.isEmpty != true
+            throw APIFailure(
+                status: 409, summary: "cannot pass arguments to '\(self.key)'",
+                why: hasCommand
+                    ? "its shell line would ignore them"
+                    : "they would replace the default command of its image",
+                next: hasCommand
+                    ? "put \"$@\" into the line where they belong, and apply the job; nothing was run"
+                    : "give the job a 'command', and apply it; nothing was run", exit: .badData)
+        }
+        guard self.state.held == nil else {
+            throw APIFailure(
+                status: 409, summary: "cannot run '\(self.key)'",
+                why: "an earlier run was lost with its host, and is held",
+                next: "check its work, and run 'holdfast acknowledge \(shell: self.key)'",
+                exit: .negative)
+        }
+        guard let time else { return ManualRun(arguments: arguments, role: role) }
+        guard let calendar = self.calendar else {
+            throw ScheduleService.missingCalendarError(self.key)
+        }
+        let tick = try self.decidedTick(at: try self.time(of: time), calendar)
+        let isSuperseded = calendar.next(after: tick).map { calendar.due($0) <= self.now } == true
+        return ManualRun(tick: tick, arguments: arguments, role: role, isBackfill: isSuperseded)
+    }
+
+    private func decidedTick(at time: WallTime, _ calendar: TickCalendar) throws(APIFailure)
+        -> WallTime
+    {
+        // The history also has the ticks of earlier schedules.
+        let isTick =
+            calendar.latestTick(through: time) == time
+            || self.state.outcomes.contains {
+                !$0.isManual && $0.count > 0 && ($0.first == time || $0.last == time)
+            }
+        let end = min(self.now, self.state.decidedThrough)
+        guard !isTick || time > end else { return time }
+        let before = calendar.latestTick(through: min(time, end))
+        let other =
+            calendar.next(after: time).flatMap { $0 <= end ? $0 : nil }
+            ?? before.flatMap { calendar.schedule.previous(before: $0) }
+        let nearest = [before, other].compactMap(\.self).sorted().map(self.text)
+        let why =
+            time > self.now
+            ? "that time is in the future"
+            : isTick
+                ? "that tick has \(self.explain(time).text)"
+                : "the schedule has no tick at that time"
+        throw APIFailure(
+            status: 409, summary: "cannot run '\(self.key)' for \(self.text(time))", why: why,
+            next: nearest.isEmpty
+                ? "omit --at, because the schedule has no past tick"
+                : "the nearest past ticks are \(nearest.joined(separator: " and "))", exit: .badData
+        )
+    }
+}

@@ -1,0 +1,85 @@
+internal import Glibc
+internal import Holdfast
+internal import HoldfastAPI
+internal import HoldfastCalendar
+internal import HoldfastCore
+internal import Synchronization
+
+/// Waits for the outcome of a manual run, and shows its output on standard error.
+struct ManualRunWatcher {
+    /// How long to keep asking while the agent or the quorum is unavailable.
+    private static let outageTimeout = Duration.seconds(60)
+    private static let maximumPollInterval = Duration.milliseconds(200)
+
+    private let key: Key
+    private let client: HoldfastClient
+    private let formatter: RelativeTimeFormatter
+    /// The token of the last attempt whose output was shown.
+    private var shownToken: Token?
+    private var pollInterval = Duration.milliseconds(5)
+
+    init(_ key: Key, _ formatter: RelativeTimeFormatter, _ client: HoldfastClient) {
+        (self.key, self.formatter, self.client) = (key, formatter, client)
+    }
+
+    /// Waits until the manual run that was requested at `time` has an outcome.
+    mutating func outcome(ofRunAt time: String) throws(APIFailure) -> ScheduleTickDocument {
+        var (answeredAt, state) = (ContinuousClock.now, "")
+        let (key, client, formatter) = (self.key, self.client, self.formatter)
+        while true {
+            do {
+                let tick = try client.send(
+                    EndpointRequest(.explainTick, key.text).with(.tickTime, time))
+                guard tick.isManual else {
+                    state = "it is no longer in the history; raise 'history_limit'"
+                    break
+                }
+                self.showOutput(of: tick)
+                guard [.pending, .running].contains(tick.outcome) else { return tick }
+                answeredAt = .now
+                state =
+                    "it is "
+                    + TerminalSanitizer.sanitize(formatter.replacingTimestamps(in: tick.text))
+            } catch {
+                state = "\(error.summary): \(error.why)"
+                // The run continues while the agent restarts.
+                guard [.unavailable, .temporary].contains(error.exitStatus),
+                    answeredAt.duration(to: .now) < Self.outageTimeout
+                else { break }
+            }
+            guard CommandDeadline.remaining != .zero else { break }
+            usleep(useconds_t(self.pollInterval / .microseconds(1)))
+            self.pollInterval = min(self.pollInterval * 2, Self.maximumPollInterval)
+        }
+        throw APIFailure(
+            status: 504, summary: "stopped waiting for the run of '\(key)'", why: state,
+            next: "the run was not canceled; see 'holdfast history \(shell: key)' for its "
+                + "result", exit: .temporary)
+    }
+
+    /// Shows the output of an attempt that has started, until it ends.
+    private mutating func showOutput(of tick: ScheduleTickDocument) {
+        guard let token = tick.token, tick.started != nil, tick.outcome != .failedToStart,
+            token > self.shownToken ?? 0
+        else { return }
+        // An attempt can begin and end between two polls.
+        var filter = JobLogReadOptions(runs: (self.shownToken.map { $0 + 1 } ?? token)...token)
+        filter.followsUntilExit = tick.outcome == .running
+        (self.shownToken, self.pollInterval) = (token, .milliseconds(5))
+        let escaper = Mutex(OutputEscaper())
+        do {
+            try LogSelection(follow: filter.followsUntilExit, filter: filter).read(
+                self.key, with: self.client
+            ) { chunk in
+                if let reason = chunk.missing {
+                    Output.error(
+                        TerminalSanitizer.sanitize(
+                            "holdfast: the output from \(chunk.host) is unavailable: \(reason)"))
+                }
+                Output.write(escaper.withLock { $0.escape(chunk.bytes) }, to: .standardError)
+            }
+        } catch  where CommandDeadline.remaining != .zero {
+            Output.error(TerminalSanitizer.sanitize("holdfast: \(error.summary): \(error.why)"))
+        } catch {}
+    }
+}
