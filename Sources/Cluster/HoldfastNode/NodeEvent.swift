@@ -170,6 +170,7 @@ package enum RequestedJobChange: Hashable, Sendable {
     case schedule(RequestedScheduleChange)
     /// Pauses a queue, or resumes it if the pause is `nil`.
     case pauseQueue(SchedulePause?)
+    indirect case window(WindowChange)
 }
 
 /// A user's action on a scheduled job.

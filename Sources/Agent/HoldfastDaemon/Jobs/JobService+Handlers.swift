@@ -17,12 +17,16 @@ extension JobService {
         self.registerDefinitions(with: router, admission, policy: policy)
         router.handle(.startJob) {
             $0.cancelOnDisconnect(
-                self.start($0[.key], wait: $0[.wait], auditor: $0.auditor, self.reply(to: $0)))
+                self.start(
+                    $0[.key], inWindow: $0[.inWindow], wait: $0[.wait], auditor: $0.auditor,
+                    self.reply(to: $0)))
         }
         router.handle(.stopJob) {
             let (key, wait, reply) = ($0[.key], $0[.wait], self.reply(to: $0))
             guard let token = $0[.stoppedRun] else {
-                return $0.cancelOnDisconnect(self.stop(key, wait: wait, auditor: $0.auditor, reply))
+                let change = $0[.inWindow] ? try self.context.opening(.stop) : .stop
+                return $0.cancelOnDisconnect(
+                    self.stop(key, change, wait: wait, auditor: $0.auditor, reply))
             }
             $0.cancelOnDisconnect(self.stop(run: token, of: key, wait: wait, $0.auditor, reply))
         }

@@ -314,15 +314,17 @@ final class JobService {
 
     @discardableResult
     func start(
-        _ key: Key, wait: Duration?, auditor: Auditor = .disabled,
+        _ key: Key, inWindow: Bool = false, wait: Duration?, auditor: Auditor = .disabled,
         _ completion: @escaping ReplyHandler<KeyDocument>
     ) -> Cancellation {
-        self.change(key, .start, "start", wait: wait, auditor, completion)
+        self.change(
+            key, inWindow ? .window(.start) : .start, "start", wait: wait, auditor, completion)
     }
 
     @discardableResult
     func stop(
-        _ key: Key, wait: Duration?, auditor: Auditor = .disabled,
+        _ key: Key, _ change: RequestedJobChange = .stop, wait: Duration?,
+        auditor: Auditor = .disabled,
         _ completion: @escaping ReplyHandler<KeyDocument>
     ) -> Cancellation {
         let completion = CancellableReply(completion)
@@ -333,8 +335,10 @@ final class JobService {
             }
             self.awaitExit(key, response, "stop", wait: wait, completion)
         }
-        self.node.request(.change(key, .stop)) { response in
-            guard case .refused(.unknownKey, _) = response, let template = key.storedTemplate else {
+        self.node.request(.change(key, change)) { response in
+            guard case .refused(.unknownKey, _) = response, change == .stop,
+                let template = key.storedTemplate
+            else {
                 return finish(response)
             }
             // C38: the key must stay stopped even if it has no process at the moment.
@@ -446,7 +450,7 @@ final class JobService {
         _ completion: @escaping ReplyHandler<KeyDocument>
     ) -> Cancellation {
         let completion = CancellableReply(completion)
-        self.node.request(.change(key, change)) { response in
+        self.context.request(change, of: key) { response in
             auditor.record(verb, of: key, response)
             let record = response.isSatisfied ? response.currentRecord : nil
             func finish() {
@@ -456,7 +460,8 @@ final class JobService {
             if record?.isTemplate == true {
                 return self.describeTemplate(key, wait: change == .restart ? wait : nil, completion)
             }
-            guard key.storedTemplate != nil, record?.job == nil || record?.isTemplateKey == true
+            guard key.storedTemplate != nil, record?.job == nil || record?.isTemplateKey == true,
+                change != .window(.start)
             else { return finish() }
             if case .refused(.unknownKey, _) = response {} else if record == nil { return finish() }
             // C38: the change has only cleared the key, which starts as it does for any caller.

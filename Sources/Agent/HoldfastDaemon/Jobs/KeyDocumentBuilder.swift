@@ -51,6 +51,12 @@ struct KeyDocumentBuilder {
             restarts: UInt64(record.restarts),
             last: record.lastOutcome.map { RunDocument($0, includesOutput: false) })
         document.waitCause = self.waitCause(key, record)
+        if record.job?.isStoppedByUser == true {
+            document.stoppedBy = record.isStoppedByWindow ? .window : .user
+        }
+        if record.isPaused(at: self.time) {
+            document.pausedBy = record.ownPause?.lasts(beyond: self.time) == true ? .user : .window
+        }
         if case .launchFailed(let step, let number)? = record.lastOutcome?.termination {
             document.last?.message = Self.reason(step, number, of: record)
         }

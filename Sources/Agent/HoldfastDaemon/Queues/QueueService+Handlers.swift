@@ -44,15 +44,19 @@ extension QueueService {
             self.queue($0[.queue], wait: $0[.wait], reply)
         }
         router.handle(.pauseQueue) { request in
-            let (queue, duration) = (request[.queue], request[.pauseDuration])
-            let note = try ScheduleService.pauseNote(request[.note], for: queue)
-            let option = duration.map { " --for \(DurationFormat.format($0))" } ?? ""
-            self.setPause(
-                self.pause(for: duration, note: note), of: queue,
-                request.audited("pause" + option, key: queue))
+            let queue = request[.queue]
+            let pause = try request.pause(of: queue, at: self.now)
+            let reply = request.audited(request.pauseAction, key: queue)
+            try self.context.request(
+                pause, as: .pauseQueue(pause), of: queue, for: request,
+                self.responder(to: "pause", queue, reply))
         }
-        router.handle(.resumeQueue) {
-            self.setPause(nil, of: $0[.queue], $0.audited("resume", key: $0[.queue]))
+        router.handle(.resumeQueue) { request in
+            let (queue, isWindow) = (request[.queue], request[.inWindow])
+            let reply = request.audited(isWindow ? "resume '*'" : "resume", key: queue)
+            self.context.request(
+                isWindow ? .window(.resume) : .pauseQueue(nil), of: queue,
+                self.responder(to: "resume", queue, reply))
         }
         router.handle(.getTask) { request in
             request.withTaskID { id in

@@ -128,25 +128,20 @@ extension QueueService {
 
     // MARK: Pausing
 
-    /// Returns a pause that starts now and lasts for `duration`, or indefinitely if that is `nil`.
-    func pause(for duration: Duration?, note: String) -> SchedulePause {
-        let now = self.now
-        let until = duration.map {
-            WallTime(milliseconds: now.milliseconds + $0.wholeNanoseconds / 1_000_000)
-        }
-        return SchedulePause(since: now, until: until, note: note)
-    }
-
-    /// Pauses a queue, or resumes it if `pause` is `nil` (C26).
-    func setPause(
-        _ pause: SchedulePause?, of queue: Key, _ completion: @escaping ReplyHandler<QueueDocument>
-    ) {
-        let summary = "cannot \(pause == nil ? "resume" : "pause") '\(queue)'"
-        self.node.request(.change(queue, .pauseQueue(pause))) { response in
+    /// Returns the function that answers a request to pause or resume a queue (C26).
+    func responder(
+        to verb: String, _ queue: Key, _ completion: @escaping ReplyHandler<QueueDocument>
+    )
+        -> (NodeResponse) -> Void
+    {
+        { response in
             self.context.refreshAll { _ in
                 switch response {
                 case .changed, .refused(.already, _):
                     let record = response.currentRecord
+                    guard record?.job?.spec.queue != nil else {
+                        return completion(.failure(self.unknownQueue(queue)))
+                    }
                     completion(.success(self.context.documentBuilder.queue(queue, record)))
                 case .refused(let refusal, _) where refusal != .tooLarge:
                     completion(.failure(self.unknownQueue(queue)))
@@ -154,8 +149,8 @@ extension QueueService {
                     completion(
                         .failure(
                             self.context.failure(
-                                summary, response, checkWith: "holdfast queue list"))
-                    )
+                                "cannot \(verb) '\(queue)'", response,
+                                checkWith: "holdfast queue list")))
                 }
             }
         }

@@ -513,11 +513,11 @@ extension KeyDocumentBuilder {
                     self.cache.entries[PermitLog.entry(of: key)]?.record
                 ).nextPermit(limit, at: time).map { Timestamp.format($0) }
             }
-            if let pause = record.queuePause, record.isQueuePaused(at: time) {
+            if let pause = record.pause(at: time) {
                 document.paused = true
                 document.pausedUntil = pause.until.map { Timestamp.format($0) }
                 document.note =
-                    "paused until \(document.pausedUntil ?? "resumed")"
+                    "paused\(pause == record.queuePause ? "" : " for maintenance") until \(document.pausedUntil ?? "resumed")"
                     + (pause.note.isEmpty ? "" : ": \(TerminalSanitizer.sanitize(pause.note))")
             }
             if !job.isWanted {

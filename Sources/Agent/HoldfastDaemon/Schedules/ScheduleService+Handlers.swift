@@ -1,11 +1,10 @@
 import HoldfastAPI
 import HoldfastCore
 import HoldfastNode
+import HoldfastRecords
 import HoldfastServer
 
 extension ScheduleService {
-    private static let maxNoteBytes = 500
-
     /// Registers the handlers for scheduled jobs.
     func register(with router: Router, policy: HostJobLaunchPolicy) {
         router.handle(.listTimers) { self.timers($0.reply) }
@@ -19,12 +18,23 @@ extension ScheduleService {
         router.handle(.tickHistory) { self.history($0[.key], $0.reply) }
         self.registerManualRuns(with: router, policy: policy)
         router.handle(.pauseSchedule) { request in
-            let duration = request[.pauseDuration]
-            let note = try Self.pauseNote(request[.note], for: request[.key])
-            let option = duration.map { " --for \(DurationFormat.format($0))" } ?? ""
-            self.change(request, .pause(for: duration, note: note), auditedAs: "pause" + option)
+            let (key, now) = (request[.key], self.node.cache.clusterTime(at: NodeDriver.now()))
+            let pause = try request.pause(of: key, at: now)
+            let change = RequestedScheduleChange.pause(
+                for: request[.pauseDuration], note: pause.note)
+            try self.context.request(
+                pause, as: .schedule(change), of: key, for: request,
+                self.responder(to: change, of: key, request.audited(request.pauseAction, key: key)))
         }
-        router.handle(.resumeSchedule) { self.change($0, .resume, auditedAs: "resume") }
+        router.handle(.resumeSchedule) { request in
+            guard request[.inWindow] else {
+                return self.change(request, .resume, auditedAs: "resume")
+            }
+            let key = request[.key]
+            self.context.request(
+                .window(.resume), of: key,
+                self.responder(to: .resume, of: key, request.audited("resume '*'", key: key)))
+        }
         router.handle(.acknowledgeTick) {
             self.change(
                 $0, .acknowledge(again: $0[.again]),
@@ -32,20 +42,32 @@ extension ScheduleService {
         }
     }
 
-    /// Validates the note of a pause, and returns an empty one in place of `nil`.
-    static func pauseNote(_ note: String?, for key: Key) throws(APIFailure) -> String {
-        guard note?.utf8.count ?? 0 <= Self.maxNoteBytes else {
-            throw APIFailure.badRequest(
-                "cannot pause '\(key)'", why: "the note is longer than \(Self.maxNoteBytes) bytes",
-                next: "shorten the note")
-        }
-        return note ?? ""
-    }
-
     private func change(
         _ request: APIRequest<Void, ScheduledJobDocument>, _ change: RequestedScheduleChange,
         auditedAs action: String
     ) {
         self.change(request[.key], change, request.audited(action, key: request[.key]))
+    }
+}
+
+extension APIRequest {
+    /// Returns the pause of a schedule or a queue that the parameters describe.
+    func pause(of key: Key, at now: WallTime) throws(APIFailure) -> SchedulePause {
+        let note = self[.note] ?? ""
+        guard note.utf8.count <= Limits.noteBytes else {
+            throw APIFailure.badRequest(
+                "cannot pause '\(key)'", why: "the note is longer than \(Limits.noteBytes) bytes",
+                next: "shorten the note")
+        }
+        let until = self[.pauseDuration].map {
+            WallTime(milliseconds: now.milliseconds + $0.wholeNanoseconds / 1_000_000)
+        }
+        return SchedulePause(since: now, until: until, note: note)
+    }
+
+    /// That pause as a command, for the audit log.
+    var pauseAction: String {
+        (self[.inWindow] ? "pause '*'" : "pause")
+            + (self[.pauseDuration].map { " --for \(DurationFormat.format($0))" } ?? "")
     }
 }

@@ -144,6 +144,15 @@ final class ScheduleService {
         _ key: Key, _ change: RequestedScheduleChange,
         _ completion: @escaping ReplyHandler<ScheduledJobDocument>
     ) {
+        self.node.request(
+            .change(key, .schedule(change)), self.responder(to: change, of: key, completion))
+    }
+
+    /// Returns the function that answers a client's change with the node's response.
+    func responder(
+        to change: RequestedScheduleChange, of key: Key,
+        _ completion: @escaping ReplyHandler<ScheduledJobDocument>
+    ) -> (NodeResponse) -> Void {
         let verb =
             switch change {
             case .runNow: "run"
@@ -152,7 +161,7 @@ final class ScheduleService {
             case .acknowledge: "acknowledge"
             case .stopRun: "stop"
             }
-        self.node.request(.change(key, .schedule(change))) { response in
+        return { response in
             switch response {
             case .changed(let later):
                 self.respond(key, later.current) { result in
@@ -164,7 +173,8 @@ final class ScheduleService {
                     }
                     completion(result)
                 }
-            case .refused(.already, let record) where change == .resume:
+            case .refused(.already, let record)
+            where record?.isScheduled == true && !change.needsHeldTick:
                 self.respond(key, record, completion)
             case .refused(.conflict, _) where change == .resume:
                 let failure = APIFailure(
@@ -264,6 +274,7 @@ final class ScheduleService {
             APIFailure(
                 status: 409, summary: summary, why: "the job is stopped",
                 next: "start it with 'holdfast start \(shell: key)'", exit: .negative)
+        case .already where verb != "acknowledge": Self.notScheduled(key)
         case .already:
             APIFailure(
                 status: 409, summary: summary, why: "the job has no held tick",
@@ -306,6 +317,10 @@ final class ScheduleService {
                 ? "use a time such as '2026-07-01 02:30', or a duration such as 2h"
                 : "use 02:30, 'yesterday 02:30' or '2026-07-01 02:30', in the job's time zone")
     }
+}
+
+extension RequestedScheduleChange {
+    fileprivate var needsHeldTick: Bool { if case .acknowledge = self { true } else { false } }
 }
 
 extension ScheduleTickDocumentBuilder {

@@ -84,6 +84,7 @@ struct ScheduleTickDocumentBuilder {
         }
         timer.typicalDurationSeconds = self.state.typicalRunDuration?.inSeconds
         timer.note = self.statusNote
+        if self.record.isPaused(at: self.now) { timer.isPaused = true }
         if let run = self.state.run, run.isManual { timer.manualTick = Timestamp.format(run.tick) }
         return timer
     }
@@ -93,7 +94,7 @@ struct ScheduleTickDocumentBuilder {
         if self.state.held != nil { return .held }
         let mayStart = self.record.canStart(at: self.now)
         if self.state.run != nil, self.record.holder != nil || mayStart { return .running }
-        if self.state.pause(at: self.now) != nil { return .paused }
+        if self.record.pause(at: self.now) != nil { return .paused }
         guard let calendar = self.calendar else { return .unknown }
         return calendar.next(after: self.state.decidedThrough) == nil ? .finished : .scheduled
     }
@@ -109,7 +110,7 @@ struct ScheduleTickDocumentBuilder {
         let grace = MissedTickPolicy.grace.wholeNanoseconds / 1_000_000
         var from = max(
             self.state.since, WallTime(milliseconds: self.now.milliseconds - grace))
-        if let pause = self.state.pause(at: self.now) {
+        if let pause = self.record.pause(at: self.now) {
             guard let until = pause.until else { return nil }
             // Ticks that were missed during a pause are decided when it ends.
             from = max(from, WallTime(milliseconds: until.milliseconds - 1))
@@ -127,9 +128,10 @@ struct ScheduleTickDocumentBuilder {
             return "tick \(self.text(held.run.tick)) was lost with host \(held.result.host); "
                 + "run 'holdfast acknowledge' to skip it, or add --again to rerun it"
         }
-        if let pause = self.state.pause, self.timerState == .paused {
+        if let pause = self.record.pause(at: self.now), self.timerState == .paused {
             let until = pause.until.map { "until \(self.text($0))" } ?? "until resumed"
-            return "paused \(until)" + (pause.note.isEmpty ? "" : ": \(pause.note)")
+            let cause = pause == self.state.pause ? "" : " for maintenance"
+            return "paused\(cause) \(until)" + (pause.note.isEmpty ? "" : ": \(pause.note)")
         }
         if self.state.decidedThrough.milliseconds > self.now.milliseconds + 60_000 {
             return KeyRecord.blockedText(max(self.state.decidedThrough, self.state.since))
@@ -185,7 +187,7 @@ struct ScheduleTickDocumentBuilder {
     private func blockingReason(at due: WallTime) -> String? {
         if self.record.job?.isWanted == false { return "the job is stopped" }
         if self.state.held != nil { return "an earlier tick is held" }
-        return self.state.pause(at: due).map { _ in "the job is paused at that time" }
+        return self.record.pause(at: due).map { _ in "the job is paused at that time" }
     }
 
     private static func text(_ change: Schedule.DSTEffect) -> String {
@@ -239,7 +241,7 @@ struct ScheduleTickDocumentBuilder {
                 text: "unknown: \(TickOutcome.MissReason.unknown.text)")
         case .missed(let why):
             document = ScheduleTickDocument(
-                tick: tick, outcome: .missed, text: "missed: \(why.text)")
+                tick: tick, outcome: .missed, text: "missed: \(outcome.text(of: why))")
         case .redefined:
             document = ScheduleTickDocument(
                 tick: tick, outcome: .rescheduled,

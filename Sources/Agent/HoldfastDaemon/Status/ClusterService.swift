@@ -212,6 +212,7 @@ final class ClusterService {
             summary: StatusFormatter.summary(
                 status, jobs, problems: problems, isLocalOnly: isLocalOnly))
         document.problems = problems
+        document.window = cache.maintenanceWindow(at: time)
         if cache.health.isCacheComplete {
             let pools = builder.mixedPools.sorted()
             document.deployments = cache.deployments.rows.filter(\.isOpen).map(

@@ -72,6 +72,7 @@ struct PlainKeyDocument: JSONFieldWritable {
             key.inProgress == nil,
             key.untriedHosts == nil, key.move == nil, key.tasks == nil, key.warning == nil,
             key.lock == nil, key.withheld == nil, key.hasEarlierDefaults == nil, key.work == nil,
+            key.stoppedBy == nil, key.pausedBy == nil,
         ]
         return areAbsent.contains(false)
             ? try JSON.encode(key) : JSONFieldWriter.encode(Self(key: key))

@@ -115,6 +115,30 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         }
     }
 
+    /// A maintenance window, which `pause '*'` and `stop '*'` open.
+    package struct Window: Codable, Hashable, Sendable {
+        /// The number of schedules and queues that the window has paused.
+        package var paused = 0
+        /// The number of jobs that the window has stopped.
+        package var stopped = 0
+        /// The end of the pause, unless it lasts until `resume '*'`.
+        package var until: String?
+        /// The reason for the pause.
+        package var note: String?
+
+        package init() {}
+
+        /// The window for display, with the commands that close it.
+        package var text: String {
+            let pause =
+                "\(self.paused) paused until \(self.until ?? "\"holdfast resume '*'\"")"
+                + (self.note.map { " (\($0))" } ?? "")
+            let stop = "\(self.stopped) stopped until \"holdfast start '*'\""
+            return ((self.paused > 0 ? [pause] : []) + (self.stopped > 0 ? [stop] : []))
+                .joined(separator: "; ")
+        }
+    }
+
     /// The number of jobs in each state.
     package struct JobCounts: Codable, Hashable, Sendable {
         /// The number of running jobs.
@@ -249,6 +273,8 @@ package struct StatusDocument: Codable, Hashable, Sendable {
     package var prerequisites: PrerequisiteReport?
     /// The number of jobs in each state.
     package var jobs: JobCounts
+    /// The maintenance window, while one is open.
+    package var window: Window?
     /// The latency of the event loop that renews the lease.
     package var loop: LeaseLoop
     /// A one-sentence, human-readable summary of the cluster status.
@@ -284,7 +310,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         case voterState = "voter_state"
         case session
         case containment, users, warnings, jobs, loop, summary, problems, address, replica
-        case prerequisites, engine, loading, deployments
+        case prerequisites, engine, loading, deployments, window
         case mixedPools = "mixed_pools"
         case portErrors = "port_errors"
         case configurationFile = "configuration_file"

@@ -83,12 +83,12 @@ extension AnyEndpoint {
 
     package static let startJob = Endpoint(
         .post, "/v1/keys/{key}/start", permission: .write, summary: "Start a job.",
-        parameters: [.key, .wait], response: .json(KeyDocument.self))
+        parameters: [.key, .wait, .inWindow], response: .json(KeyDocument.self))
 
     package static let stopJob = Endpoint(
         .post, "/v1/keys/{key}/stop", permission: .write,
         summary: "Stop a job and wait until it has stopped. Its definition is kept.",
-        parameters: [.key, .stoppedRun, .wait], response: .json(KeyDocument.self))
+        parameters: [.key, .stoppedRun, .wait, .inWindow], response: .json(KeyDocument.self))
 
     package static let restartJob = Endpoint(
         .post, "/v1/keys/{key}/restart", permission: .write, summary: "Restart a job.",

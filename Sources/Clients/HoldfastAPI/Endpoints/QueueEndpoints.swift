@@ -20,12 +20,14 @@ extension AnyEndpoint {
     package static let pauseQueue = Endpoint(
         .post, "/v1/queues/{queue}/pause", permission: .write,
         summary: "Keep the tasks of a queue from starting. Running tasks continue.",
-        parameters: [.queue, .pauseDuration, .note], response: .json(QueueDocument.self),
+        parameters: [.queue, .pauseDuration, .note, .inWindow, .keepsLongerPause],
+        response: .json(QueueDocument.self),
         checkWith: "holdfast queue list")
 
     package static let resumeQueue = Endpoint(
         .post, "/v1/queues/{queue}/resume", permission: .write, summary: "Resume a paused queue.",
-        parameters: [.queue], response: .json(QueueDocument.self), checkWith: "holdfast queue list")
+        parameters: [.queue, .inWindow], response: .json(QueueDocument.self),
+        checkWith: "holdfast queue list")
 
     package static let listTasks = Endpoint(
         .get, "/v1/queues/{queue}/tasks", permission: .readSecrets, grant: .queue,

@@ -44,11 +44,12 @@ extension AnyEndpoint {
 
     package static let pauseSchedule = Endpoint(
         .post, "/v1/keys/{key}/pause", permission: .write, summary: "Pause the schedule of a job.",
-        parameters: [.key, .pauseDuration, .note], response: .json(ScheduledJobDocument.self))
+        parameters: [.key, .pauseDuration, .note, .inWindow, .keepsLongerPause],
+        response: .json(ScheduledJobDocument.self))
 
     package static let resumeSchedule = Endpoint(
         .post, "/v1/keys/{key}/resume", permission: .write, summary: "Resume a paused schedule.",
-        parameters: [.key], response: .json(ScheduledJobDocument.self))
+        parameters: [.key, .inWindow], response: .json(ScheduledJobDocument.self))
 
     package static let acknowledgeTick = Endpoint(
         .post, "/v1/keys/{key}/acknowledge", permission: .write,
@@ -73,5 +74,9 @@ extension AnyParameter {
     package static let pauseDuration = duration(
         "for", upTo: .seconds(366 * 86_400), "Duration of the pause. Default: until `resume`.")
     package static let note = text("note", "The reason, shown to other users.")
+    package static let inWindow = flag(
+        "window",
+        "Open or close a maintenance window, and leave the job's own pause and stop alone.")
+    package static let keepsLongerPause = flag("keep_longer", "Do not shorten an earlier pause.")
     package static let again = flag("again", "Run the tick again.")
 }

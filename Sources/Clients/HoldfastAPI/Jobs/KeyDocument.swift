@@ -114,6 +114,23 @@ public struct KeyDocument: Codable, Sendable {
         case unknown
     }
 
+    /// What keeps a job paused or stopped.
+    public enum Suspension: String, Codable, Hashable, Sendable, CaseIterable {
+        /// A command that has named the job.
+        case user
+        /// A maintenance window, which `pause '*'` or `stop '*'` has opened.
+        case window
+        /// A value that a later version added.
+        case unknown
+
+        /// Decodes a value, and maps one that a later version added to ``unknown``.
+        ///
+        /// - Throws: `DecodingError` if the value is not a string.
+        public init(from decoder: any Decoder) throws {
+            self = try decoder.decodeCase(or: .unknown)
+        }
+    }
+
     /// A tick, task or one-time job that cannot move, and that a shutdown of its host would cut off.
     public struct Work: Codable, Hashable, Sendable {
         /// The host that runs the work, or to which a due tick must follow its dependency.
@@ -250,6 +267,10 @@ public struct KeyDocument: Codable, Sendable {
     public var role: String?
     /// The state that the user has requested.
     public var desiredState: DesiredState
+    /// What has stopped the job, unless it is started or waits for a client to start it.
+    public var stoppedBy: Suspension?
+    /// What has paused the schedule or the queue, which is `user` if both have.
+    public var pausedBy: Suspension?
     /// The number of times the job has been restarted.
     public var restarts: UInt64
     /// The outcome of the last run that has ended.
@@ -388,6 +409,8 @@ public struct KeyDocument: Codable, Sendable {
         case leaseRemainingSeconds = "lease_remaining_seconds"
         case basis, job, revision, set, role
         case desiredState = "desired_state"
+        case stoppedBy = "stopped_by"
+        case pausedBy = "paused_by"
         case restarts, last
         case nextAttemptSeconds = "next_attempt_seconds"
         case nextTickSeconds = "next_tick_seconds"

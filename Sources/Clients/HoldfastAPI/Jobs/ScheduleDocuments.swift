@@ -58,6 +58,8 @@ public struct ScheduledJobDocument: Codable, Hashable, Sendable {
     ///
     /// Pass it to `GET /v1/keys/KEY/why` to get the outcome of that run.
     public var manualTick: String?
+    /// Set while the schedule is paused, even if `state` describes a run or a stop.
+    public var isPaused: Bool?
 
     package init(key: String, state: State, schedule: String) {
         self.key = key
@@ -76,6 +78,7 @@ public struct ScheduledJobDocument: Codable, Hashable, Sendable {
         case timeZone = "timezone"
         case note
         case manualTick = "manual_tick"
+        case isPaused = "paused"
     }
 }
 

@@ -117,7 +117,7 @@ extension ClusterCache {
         guard let spec = record.job?.spec, let zone = spec.schedule?.zone,
             let lacking = self.health.hostsWithoutZones[zone], let candidates,
             self.health.status.quorum.isAvailable, self.health.knowsPeerLiveness,
-            record.schedule?.pause(at: self.clusterTime(at: now)) == nil
+            record.pause(at: self.clusterTime(at: now)) == nil
         else { return nil }
         let hasHost = candidates.contains {
             !lacking.contains($0.host) && PlacementOrder.isEligible($0, spec.placement)
@@ -155,7 +155,7 @@ extension ClusterCache {
         let time = self.clusterTime(at: now)
         guard record.isScheduled, record.job?.isWanted == true,
             let state = record.schedule, state.held == nil,
-            state.pause(at: time) == nil || state.run != nil && record.canStart(at: time),
+            record.pause(at: time) == nil || state.run != nil && record.canStart(at: time),
             let calendar = self.calendars[key], calendar.definition == record.job?.spec.schedule,
             let tick = calendar.next(
                 after: max(state.decidedThrough, calendar.tick(dueAt: state.since)))

@@ -94,6 +94,12 @@ extension Node {
                 .resume(
                     request: nonce, at: now, isTimeConfirmed: self.clock.isConfirmed(at: self.now)))
         }
+        // mutant c40NewJobJoins: false
+        if change.mayCreateScheduleOrQueue,
+            let pause = self.learner.dependencies.windowPause(at: self.wall)
+        {
+            keyChange = .joiningWindow(keyChange, pause)
+        }
         self.submit(
             .key(keyChange), to: .key(key), for: .changeRequest(id, key),
             within: self.requestTimeout)
@@ -224,6 +230,14 @@ extension Node {
 }
 
 extension RequestedJobChange {
+    fileprivate var mayCreateScheduleOrQueue: Bool {
+        switch self {
+        case .declare(let spec), .run(let spec): spec.schedule != nil || spec.queue != nil
+        case .deploy: true
+        default: false
+        }
+    }
+
     /// Converts the request into a change of the key's record.
     ///
     /// `now` is the cluster time.
@@ -245,6 +259,7 @@ extension RequestedJobChange {
         case .move(let host): .requestMove(to: host, request: nonce)
         case .decideMove(let move): .move(move, move.token)
         case .pauseQueue(let pause): .pauseQueue(pause, request: nonce)
+        case .window(let change): .window(change, request: nonce, at: now)
         case .schedule(.runNow(let time, let manual)):
             .schedule(.runNow(request: nonce, at: time ?? now, manual))
         case .schedule(.pause(let duration, let note)):

@@ -260,7 +260,7 @@ extension Node {
             record.job?.isWanted == true, let next = calendar.next(after: state.decidedThrough)
         else { return nil }
         var due = calendar.due(next)
-        if let pause = state.pause {
+        if let pause = record.pause(at: self.wall) {
             guard let until = pause.until else { return nil }
             due = max(due, until)
         }
@@ -346,7 +346,7 @@ extension Node {
             return
         }
         let now = self.wall
-        if let pause = state.pause, pause.until.map({ $0 > now }) ?? true {
+        if cached.record.pause(at: now) != nil {
             self.setTickTimer(key, cached.record)
             return
         }

@@ -50,7 +50,7 @@ extension Node {
             self.outbox.logEvent(
                 .missed, key: key, "\(ticks) not run again: \(TickOutcome.MissReason.unknown.text)")
         case .missed(let reason):
-            self.outbox.logEvent(.missed, key: key, "\(ticks) missed: \(reason.text)")
+            self.outbox.logEvent(.missed, key: key, "\(ticks) missed: \(outcome.text(of: reason))")
         case .redefined:
             self.outbox.logEvent(
                 .rescheduled, key: key, "schedule changed; the new schedule applies from now on")

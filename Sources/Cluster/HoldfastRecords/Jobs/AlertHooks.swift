@@ -223,7 +223,7 @@ extension KeyRecord {
     /// It lasts until a later run has ended, so a job whose runs are always too long does not flap.
     package func unrunTickAlert(at now: WallTime) -> KeyAlert? {
         guard let state = self.schedule, let job, job.isWanted, let schedule = job.spec.schedule,
-            job.spec.alertHooks.expectedEvery == nil, state.pause(at: now) == nil
+            job.spec.alertHooks.expectedEvery == nil, self.pause(at: now) == nil
         else { return nil }
         // A clock that was ahead may have left outcomes in the future.
         let past = state.outcomes.lazy.filter {
@@ -240,7 +240,7 @@ extension KeyRecord {
             outcome = "skipped, because \(reason.text)"
         case .missed(let reason) where ![.paused, .stopped].contains(reason):
             guard schedule.hasDefaultMissedPolicy else { return nil }
-            outcome = "missed, because \(reason.text)"
+            outcome = "missed, because \(latest.text(of: reason))"
         case .skipped, .missed, .ended, .redefined: return nil
         }
         let first = TimestampFormat.format(latest.first, zone: .utc)
@@ -254,7 +254,7 @@ extension KeyRecord {
 
     /// Returns whether an operator has paused the job, which suppresses its alerts.
     package func isPaused(at now: WallTime) -> Bool {
-        self.isScheduled && self.schedule?.pause(at: now) != nil || self.isQueuePaused(at: now)
+        self.pause(at: now) != nil
     }
 
     /// Returns whether the current run has lasted long enough to reset the failure count (C3).

@@ -177,10 +177,12 @@ extension KeyRecord {
         // mutant c17TickWaitsForLatest: true
         let hasSucceeded = state.hasSucceeded(since: latest, for: tick)
         if hasSucceeded, self.hasEverSucceeded { return nil }
-        guard self.job?.isWanted == true else { return .stopped }
+        // C40: the ticks in a maintenance window are still due.
+        guard self.job?.isWanted == true || self.isStoppedByWindow else { return .stopped }
+        let isPaused = state.pause?.lasts(beyond: tick) == true
         let isUndecided = latest.map { $0 > state.decidedThrough } ?? false
         let hasRun = state.run.map { !$0.isBackfill || !state.queue.isEmpty } == true
-        return hasRun || isUndecided && state.held == nil && state.pause(at: tick) == nil
+        return hasRun || isUndecided && state.held == nil && !isPaused
             ? .tickInProgress : .tickFailed
     }
 

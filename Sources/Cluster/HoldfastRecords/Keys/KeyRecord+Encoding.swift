@@ -14,7 +14,8 @@ extension KeyRecord {
                 guard request != nil else { return }
                 record.schedule?.run?.request = request
                 record.schedule?.held?.run.request = request
-            })
+            }),
+        .init(2, .window, get: { $0.window }, set: { $0.window = $1 }),
     ]
     /// The trailing fields that follow those of the mark.
     private static let noteFields = TickNotes.fields(from: 131)
@@ -42,10 +43,14 @@ extension KeyRecord {
         out.writeVarint(self.definitionToken)
         out.write(self.mark) { $0.write($1) }
         out.write(self.writers)
-        if self.schedule != nil { out.write(trailing: Self.requiredFields, of: self) }
+        if self.schedule != nil || self.window != nil {
+            out.write(trailing: Self.requiredFields, of: self)
+        }
         if let mark = self.mark { out.write(trailing: DeploymentMark.trailingFields, of: mark) }
         if let state = self.schedule {
-            out.write(trailing: Self.noteFields, of: TickNotes(of: state.outcomes))
+            out.write(
+                trailing: Self.noteFields,
+                of: TickNotes(of: state.outcomes, window: state.windowPeriod))
         }
         out.write(self.unknownFields)
         return out.bytes
@@ -98,6 +103,7 @@ extension KeyRecord {
         if self.mark != nil { self.mark = mark }
         let notes = try input.read(trailing: Self.noteFields, into: TickNotes())
         if let state = self.schedule { self.schedule?.outcomes = notes.added(to: state.outcomes) }
+        self.schedule?.windowPeriod = notes.windowPeriod
         self.unknownFields = try input.finishWithUnknownFields()
     }
 }

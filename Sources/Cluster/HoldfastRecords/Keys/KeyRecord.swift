@@ -59,6 +59,10 @@ package struct KeyRecord: StoredRecord, Hashable, Sendable {
         get { self.directives?.queuePause }
         set { self.changeDirectives { $0.queuePause = newValue } }
     }
+    package var window: MaintenanceWindow? {
+        get { self.directives?.window }
+        set { self.changeDirectives { $0.window = newValue } }
+    }
     /// The fields of a later release, which a rewrite keeps.
     var unknownFields: UnknownFields {
         get { self.directives?.unknownFields ?? UnknownFields() }
@@ -79,6 +83,7 @@ package struct KeyRecord: StoredRecord, Hashable, Sendable {
         var destination: HostName?
         @Indirect var move: JobMove?
         var queuePause: SchedulePause?
+        @Indirect var window: MaintenanceWindow?
         var unknownFields = UnknownFields()
     }
 
@@ -87,7 +92,7 @@ package struct KeyRecord: StoredRecord, Hashable, Sendable {
         change(&next)
         let isEmpty =
             next.destination == nil && next.move == nil && next.queuePause == nil
-            && next.unknownFields.isEmpty
+            && next.window == nil && next.unknownFields.isEmpty
         self.directives = isEmpty ? nil : next
     }
 

@@ -59,6 +59,14 @@ extension ByteWriter {
         case .pauseQueue(let pause, let request):
             self.writeHeader(40, request)
             self.write(pause) { $0.write($1) }
+        case .window(let change, let request, let now):
+            self.writeHeader(41, request)
+            ByteCodec.windowChange.write(&self, change)
+            self.write(now)
+        case .joiningWindow(let change, let pause):
+            self.write(UInt8(42))
+            self.write(pause)
+            self.write(change)
         case .requestMove(let host, let request, let needsTurn):
             self.writeHeader(14, request)
             self.write(host.text)
@@ -84,6 +92,12 @@ extension ByteWriter {
 extension ByteReader {
     package mutating func keyChange() throws(WireFormatError) -> KeyRecordChange {
         let tag = try self.byte()
+        guard tag == 42 else { return try self.keyChange(tag) }
+        let pause = try self.pause()
+        return .joiningWindow(try self.keyChange(try self.byte()), pause)
+    }
+
+    private mutating func keyChange(_ tag: UInt8) throws(WireFormatError) -> KeyRecordChange {
         if tag == 10 { return .reap(at: try self.wallTime()) }
         if tag == 11 { return .lock(try self.lockChange()) }
         if tag == 12 { return .schedule(try self.scheduleChange()) }
@@ -116,6 +130,9 @@ extension ByteReader {
         case 40:
             return .pauseQueue(
                 try self.optional { (r) throws(WireFormatError) in try r.pause() }, request: nonce)
+        case 41:
+            return .window(
+                try ByteCodec.windowChange.read(&self), request: nonce, at: try self.wallTime())
         case 14:
             return .requestMove(to: try self.hostName(), request: nonce, needsTurn: try self.bool())
         case 15:

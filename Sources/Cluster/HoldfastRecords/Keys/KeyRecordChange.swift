@@ -55,6 +55,9 @@ package enum KeyRecordChange: Hashable, Sendable {
     case requestMove(to: HostName, request: Nonce, needsTurn: Bool = false)
     /// Replaces the pause of a queue, or resumes the queue if the pause is `nil` (C26).
     case pauseQueue(SchedulePause?, request: Nonce)
+    indirect case window(WindowChange, request: Nonce, at: WallTime)
+    /// Makes a change, and puts a schedule or a queue that it creates into a maintenance window (C40).
+    indirect case joiningWindow(KeyRecordChange, SchedulePause)
 
     /// The holder's report of how its run ended, sent when it frees the key.
     package struct ExitReport: Hashable, Sendable {
@@ -198,7 +201,7 @@ package enum KeyRecordChange: Hashable, Sendable {
             }
             // An attached job cannot run without a client, and its client waits for only one run.
             guard job.spec.plan.attachSecret == nil else { return .keep(.declared) }
-            if !job.isWanted { next.schedule?.restart(at: now) }
+            next.endStop(at: now)
             job.isWanted = true
             if next.hasStoppedRun {
                 // A new generation would repeat a tick.
@@ -221,7 +224,12 @@ package enum KeyRecordChange: Hashable, Sendable {
                 .apply(to: record, counter: counter, isClosed: isClosed)
         case .stop(let request):
             guard var job = next.job else { return .keep(.unknownKey) }
-            guard job.isWanted || job.canStartOnDemand else { return .keep(.already) }
+            guard job.isWanted || job.canStartOnDemand || next.isStoppedByWindow else {
+                return .keep(.already)
+            }
+            // C40: the job stays stopped when the window closes.
+            // mutant c40OwnStopStays: ()
+            next.window = next.window?.pause.map { MaintenanceWindow(pause: $0) }
             let isKeyHeld = next.holder != nil
             next.schedule?.cancelPendingTicks(
                 isKeyHeld: isKeyHeld, historyLimit: job.spec.schedule?.historyLimit)
@@ -300,9 +308,21 @@ package enum KeyRecordChange: Hashable, Sendable {
         case .pauseQueue(let pause, let request):
             guard let job = next.job else { return .keep(.unknownKey) }
             guard job.spec.queue != nil else { return .keep(.notScheduled) }
-            guard next.queuePause != pause else { return .keep(.already) }
+            if pause == nil { next.dropWindowPause() }
+            guard next.queuePause != pause || next.window != record?.window else {
+                return .keep(.already)
+            }
             (next.queuePause, next.lastRequest) = (pause, request)
             return .write(next)
+        case .window(let change, let request, let now):
+            return change.apply(to: next, request, at: now)
+        case .joiningWindow(let change, let pause):
+            let result = change.evaluate(on: record, counter: counter, isClosed: isClosed)
+            guard case .write(var created) = result, created.canBePaused, !next.canBePaused else {
+                return result
+            }
+            created.changeWindow(at: pause.since) { $0.pause = pause }
+            return .write(created)
         }
     }
 
@@ -310,7 +330,7 @@ package enum KeyRecordChange: Hashable, Sendable {
     private var isForbiddenForSlot: Bool {
         switch self {
         case .declare, .remove, .start, .automatic, .restart, .schedule, .requestMove: true
-        case .deploy, .pauseQueue, .stopTemplateKey: true
+        case .deploy, .pauseQueue, .stopTemplateKey, .window, .joiningWindow: true
         case .run(let spec, _): spec.task == nil
         case .stop, .claim, .claimWithoutDelay, .started, .free, .reap, .lock, .move: false
         }
@@ -323,8 +343,10 @@ package enum KeyRecordChange: Hashable, Sendable {
         case .declare(_, let request), .run(_, let request), .remove(let request, _),
             .start(let request, _), .stop(let request), .restart(let request, _),
             .automatic(_, let request, _), .requestMove(_, let request, _),
-            .pauseQueue(_, let request), .stopTemplateKey(_, let request):
+            .pauseQueue(_, let request), .stopTemplateKey(_, let request),
+            .window(_, let request, _):
             return record.lastRequest == request
+        case .joiningWindow(let change, _): return change.isApplied(in: record)
         case .deploy(let step, _): return step.isApplied(in: record)
         case .claim(_, let nonce, _), .claimWithoutDelay(_, let nonce, _):
             return record.holder?.nonce == nonce
@@ -352,7 +374,8 @@ package enum KeyRecordChange: Hashable, Sendable {
         case .claim, .claimWithoutDelay, .started, .free, .reap, .lock, .move, .deploy: true
         case .schedule(let change): change.request == nil
         case .declare, .run, .remove, .start, .automatic, .stop, .restart, .requestMove: false
-        case .pauseQueue, .stopTemplateKey: false
+        case .pauseQueue, .stopTemplateKey, .window: false
+        case .joiningWindow(let change, _): change.isSafeToRepeat
         }
     }
 
@@ -437,7 +460,7 @@ package enum KeyRecordChange: Hashable, Sendable {
     ) -> Result {
         guard job.spec.plan.attachSecret == nil else { return .keep(.declared) }
         var job = job
-        if !job.isWanted { next.schedule?.restart(at: now) }
+        next.endStop(at: now)
         job.isWanted = true
         job.generation += 1
         return Self.write(job, request, &next)
@@ -505,6 +528,12 @@ extension KeyRecord {
         self.holder != nil && self.job?.isWanted == false || self.isGoingIdle
     }
 
+    /// Prepares a job for a user's start, after which only the ticks of a maintenance window can catch up.
+    fileprivate mutating func endStop(at now: WallTime) {
+        if self.job?.isWanted == false, !self.isStoppedByWindow { self.schedule?.restart(at: now) }
+        self.changeWindow(at: now) { $0.stop = nil }
+    }
+
     /// Whether the host is stopping a run whose end may leave the job idle (C39).
     var isGoingIdle: Bool {
         guard let holder = self.holder, holder.isStopping, let job = self.job else { return false }
@@ -522,6 +551,7 @@ extension KeyRecord {
     /// Deletes the job, and keeps only the key's token and its last outcome.
     mutating func forgetJob() {
         (self.job, self.queuePause, self.hostFailures) = (nil, nil, JobFailuresByHost())
+        self.window = nil
         KeyRecordChange.resetRestartState(&self)
     }
 

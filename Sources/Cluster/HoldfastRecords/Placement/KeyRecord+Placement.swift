@@ -84,6 +84,7 @@ extension KeyRecord {
         }
         if !isSame || spec.restart.moveAfter == nil { self.hostFailures = JobFailuresByHost() }
         if spec.queue == nil { self.queuePause = nil }
+        if spec.queue == nil, spec.schedule == nil { self.dropWindowPause() }
     }
 }
 

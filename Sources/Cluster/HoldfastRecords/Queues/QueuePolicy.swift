@@ -57,9 +57,9 @@ package struct QueuePolicy: Hashable, Sendable {
 extension KeyRecord {
     /// Returns whether the key is a queue that is paused at the cluster time `now` (C26).
     package func isQueuePaused(at now: WallTime) -> Bool {
-        guard let pause = self.queuePause else { return false }
+        guard self.queuePause != nil || self.window != nil, !self.isScheduled else { return false }
         // mutant c26PauseEnds: true
-        return pause.until.map { $0 > now } ?? true
+        return self.pause(at: now) != nil
     }
 }
 

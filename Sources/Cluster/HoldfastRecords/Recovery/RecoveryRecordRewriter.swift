@@ -196,6 +196,9 @@ extension KeyRecordChange {
     /// A task that was assigned before the recovery consumes its turn in the slot but does not
     /// start. A deployment from before the recovery can only close its marks.
     package func afterRecovery(base: Token) -> KeyRecordChange {
+        if case .joiningWindow(let change, let pause) = self {
+            return .joiningWindow(change.afterRecovery(base: base), pause)
+        }
         // mutant r8DeploymentIsAbandoned: false
         if case .deploy(var step, let now) = self, step.number <= base {
             if case .close = step.action { return self }

@@ -9,7 +9,7 @@ extension KeyRecord {
     /// While the schedule is paused, only a manual run (`run-now`) may start.
     package func canStart(at now: WallTime) -> Bool {
         guard self.isScheduled, let state = self.schedule else { return true }
-        return state.pause(at: now) == nil || state.run?.isManual == true
+        return self.pause(at: now) == nil || state.run?.isManual == true
     }
 
     /// The result of one attempt to run a tick.
@@ -32,7 +32,9 @@ extension KeyRecord {
         guard var state = self.schedule, var run = state.run, run.token == self.token else {
             return false
         }
-        let policy = self.job?.isWanted == true ? self.job?.spec.schedule : nil
+        // C40: the ticks that have not started outlast a window's stop.
+        let isActive = self.job?.isWanted == true || self.isStoppedByWindow
+        let policy = isActive ? self.job?.spec.schedule : nil
         let isRestarted = policy != nil && attempt.generation != self.job?.generation
         let durationMilliseconds = attempt.duration.wholeNanoseconds / 1_000_000
         let started =
@@ -108,6 +110,7 @@ extension KeyRecord {
         self.schedule?.cancelPendingTicks(isKeyHeld: isKeyHeld, historyLimit: schedule.historyLimit)
         self.schedule?.run?.cancellation = .scheduleEnded
         self.schedule?.pause = nil
+        self.schedule?.windowPeriod = nil
     }
 
     private enum RetryDecision {

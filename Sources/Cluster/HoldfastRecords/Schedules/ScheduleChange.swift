@@ -80,11 +80,12 @@ package enum ScheduleChange: Hashable, Sendable {
             guard next.isScheduled, next.schedule != nil else {
                 return .keep(Self.refusal(of: next))
             }
-            guard next.schedule?.pause(at: now) != nil else {
+            guard next.pause(at: now) != nil else {
                 return Self.release(next, request, at: now, isConfirmed: isTimeConfirmed)
             }
             // Keep the pause until the ticks that were due during it are decided.
-            next.schedule?.pause?.until = now
+            if next.ownPause?.lasts(beyond: now) == true { next.schedule?.pause?.until = now }
+            next.changeWindow(at: now) { $0.pause = nil }
             next.lastRequest = request
             return .write(next)
         case .acknowledge(let again, let request, let now):
@@ -197,8 +198,9 @@ package enum ScheduleChange: Hashable, Sendable {
         guard state.unknownThrough.map(plan.marksUnknown) ?? true else { return .keep(.already) }
         // C7: a pause may have been chosen while the plan was in flight.
         // mutant c7PauseHolds: true
-        guard state.pause(at: now) == nil else { return .keep(.already) }
+        guard next.pause(at: now) == nil else { return .keep(.already) }
         if isClosed(session) { return .keep(.held) }
+        if next.window?.pause?.lasts(beyond: now) == false { next.dropWindowPause() }
         if let holder = next.holder, isClosed(holder.session) { next.loseHolding(holder, at: now) }
         let previousTick = next.schedule?.run?.tick
         let isKeyHeld = next.holder != nil

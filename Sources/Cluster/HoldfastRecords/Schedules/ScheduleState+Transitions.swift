@@ -10,10 +10,17 @@ extension ScheduleState {
         var previous = self.decidedThrough
         // mutant c7MissedTickIsRecorded: []
         for missed in plan.missed {
-            self.record(
-                TickOutcome(
-                    first: missed.first, last: missed.last, count: missed.count,
-                    kind: .missed(missed.reason)), following: previous)
+            var outcome = TickOutcome(
+                first: missed.first, last: missed.last, count: missed.count,
+                kind: .missed(missed.reason))
+            if [.noHost, .dependency].contains(missed.reason), let period = self.windowPeriod,
+                period.lasts(beyond: missed.first),
+                .milliseconds(period.since.milliseconds - missed.last.milliseconds)
+                    <= schedule.jitter
+            {
+                (outcome.kind, outcome.isInWindow) = (.missed(.noHost), true)
+            }
+            self.record(outcome, following: previous)
             previous = missed.last
         }
         for tick in plan.due {
@@ -27,6 +34,7 @@ extension ScheduleState {
         }
         self.decidedThrough = max(self.decidedThrough, plan.through)
         self.nextTick = plan.next ?? plan.through
+        if self.windowPeriod?.lasts(beyond: self.nextTick) == false { self.windowPeriod = nil }
         self.trimHistory(to: schedule.historyLimit)
     }
 
@@ -127,6 +135,7 @@ extension ScheduleState {
     mutating func record(_ outcome: TickOutcome, following previous: WallTime? = nil) {
         if let last = self.outcomes.last, last.last == previous, last.kind == outcome.kind,
             !last.isManual, !outcome.isManual, last.count > 0, outcome.count > 0,
+            last.isInWindow == outcome.isInWindow,
             !self.needsSeparateEntry(outcome.kind)
         {
             self.outcomes[self.outcomes.count - 1].last = outcome.last

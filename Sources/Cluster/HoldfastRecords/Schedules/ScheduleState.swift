@@ -22,6 +22,8 @@ package struct ScheduleState: Hashable, Sendable {
     package var queue: [WallTime] = []
     @Indirect package var held: UnacknowledgedLostTick?
     @Indirect package var pause: SchedulePause?
+    /// The period of the maintenance window in which undecided ticks may have been due (C40).
+    @Indirect package var windowPeriod: SchedulePause?
     /// The end of the latest pause that was removed from `pause`, from which `expect` counts.
     @Indirect package var resumedAt: WallTime?
     /// The latest tick outcomes, in the order in which they were recorded.
@@ -41,11 +43,6 @@ package struct ScheduleState: Hashable, Sendable {
     package init(since: WallTime) {
         self.since = since
         (self.decidedThrough, self.nextTick) = (since, since)
-    }
-
-    /// Returns the pause that is in effect at `now`, if any.
-    package func pause(at now: WallTime) -> SchedulePause? {
-        self.pause.flatMap { $0.lasts(beyond: now) ? $0 : nil }
     }
 
     /// The latest run that has ended, other than a backfill.
@@ -132,6 +129,8 @@ package struct SchedulePause: Hashable, Sendable {
     /// Returns whether the pause has not ended by `time`.
     package func lasts(beyond time: WallTime) -> Bool { self.until.map { $0 > time } ?? true }
 
+    package func outlasts(_ other: Self) -> Bool { other.until.map(self.lasts) ?? false }
+
     func covers(_ time: WallTime) -> Bool { self.since <= time && self.lasts(beyond: time) }
 }
 
@@ -184,8 +183,15 @@ package struct TickOutcome: Hashable, Sendable {
     package var kind: Kind
     /// What a manual run was for, unless it was a plain `run-now`.
     @Indirect package var request: ManualRun.Summary?
+    /// Whether ticks that no host has decided in time were due in a maintenance window.
+    package var isInWindow = false
 
     package var isBackfill: Bool { self.request?.isBackfill == true }
+
+    /// Returns why these ticks were missed.
+    package func text(of reason: MissReason) -> String {
+        self.isInWindow ? "a maintenance window was open" : reason.text
+    }
 
     package init(
         first: WallTime, last: WallTime, count: UInt32, isManual: Bool = false, kind: Kind

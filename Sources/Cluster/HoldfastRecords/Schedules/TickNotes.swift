@@ -11,9 +11,14 @@ struct TickNotes: Hashable, Sendable {
     }
 
     fileprivate var notes: [Note] = []
+    /// The first tick of each outcome that was missed in a maintenance window.
+    fileprivate var windowTicks: [WallTime] = []
+    private(set) var windowPeriod: SchedulePause?
 
-    init(of outcomes: [TickOutcome] = []) {
+    init(of outcomes: [TickOutcome] = [], window: SchedulePause? = nil) {
+        self.windowPeriod = window
         for outcome in outcomes {
+            if outcome.isInWindow { self.windowTicks.append(outcome.first) }
             guard let request = outcome.request else { continue }
             self.notes.append(Note(first: outcome.first, request: request))
         }
@@ -21,11 +26,14 @@ struct TickNotes: Hashable, Sendable {
 
     /// Returns the decoded outcomes with their notes.
     func added(to outcomes: [TickOutcome]) -> [TickOutcome] {
-        guard !self.notes.isEmpty else { return outcomes }
+        guard !self.notes.isEmpty || !self.windowTicks.isEmpty else { return outcomes }
         let requests = Dictionary(self.notes.map { ($0.first, $0.request) }) { $1 }
+        let windowTicks = Set(self.windowTicks)
         return outcomes.map { outcome in
             var outcome = outcome
             if outcome.isManual { outcome.request = requests[outcome.first] }
+            outcome.isInWindow =
+                outcome.kind == .missed(.noHost) && windowTicks.contains(outcome.first)
             return outcome
         }
     }
@@ -46,10 +54,19 @@ extension TickNotes {
                     tick: try r.optional { (r) throws(WireFormatError) in try r.wallTime() },
                     hasArguments: try r.bool(), isBackfill: try r.bool()))
         }
+        let time = ByteCodec<WallTime>(
+            write: { $0.write($1) }, read: { (r) throws(WireFormatError) in try r.wallTime() })
+        let period = ByteCodec<SchedulePause>(
+            write: { $0.write($1) }, read: { (r) throws(WireFormatError) in try r.pause() })
+        let limit = 2 * Limits.keptTickCount
         return [
             .init(
-                first, .list(of: note, limit: 2 * Limits.keptTickCount), default: [],
-                get: { $0.notes }, set: { $0.notes = $1 })
+                first, .list(of: note, limit: limit), default: [], get: { $0.notes },
+                set: { $0.notes = $1 }),
+            .init(
+                first + 1, .list(of: time, limit: limit), default: [], get: { $0.windowTicks },
+                set: { $0.windowTicks = $1 }),
+            .init(first + 2, period, get: { $0.windowPeriod }, set: { $0.windowPeriod = $1 }),
         ]
     }
 }

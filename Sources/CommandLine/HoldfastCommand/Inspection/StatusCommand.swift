@@ -74,6 +74,9 @@ struct StatusCommand: ParsableCommand {
         var rows = status.problems.flatMap { [("problem", $0.text), ("hint", $0.hint)] }
         rows += status.missing.map { ("missing", $0.text) }
         rows += status.warnings.map { ("warning", $0) }
+        if let window = status.window {
+            rows.append(("maintenance", TerminalSanitizer.sanitize(window.text)))
+        }
         rows += (status.deployments ?? []).map {
             (
                 "deployment",
@@ -101,7 +104,7 @@ struct StatusCommand: ParsableCommand {
                 let title = name + String(repeating: " ", count: 13 - name.count)
                 let color: TerminalStyle.Color? =
                     switch name {
-                    case "warning", "missing": .warning
+                    case "warning", "missing", "maintenance": .warning
                     case "problem": .failure
                     case "jobs": status.jobs.failed > 0 ? .failure : nil
                     default: nil

@@ -16,6 +16,10 @@ struct JobSelection {
     private(set) var keys: [Key] = []
     /// The cached status of each job that a pattern or a template has selected.
     private(set) var statuses: [Key: KeyDocument] = [:]
+    /// The jobs that only the pattern `*` selects, which opens or closes a maintenance window (C40).
+    private(set) var windowKeys: Set<Key> = []
+    /// The jobs that an argument names exactly.
+    private(set) var namedKeys: Set<Key> = []
     /// Whether the command line names exactly one job, so that the output need not repeat its name.
     private(set) var isSingle: Bool
     /// The jobs whose request was sent ahead of their turn, and may have taken effect.
@@ -38,7 +42,7 @@ struct JobSelection {
         (self.verb, self.isSingle) = (verb, patterns.count == 1)
         var seen = Set<Key>()
         for pattern in patterns {
-            var keys: [Key] = []
+            var (keys, isNamed) = ([Key](), true)
             if let key = try Self.namedKey(pattern, client) {
                 // A misspelled name must not leave the command half done.
                 if patterns.count > 1 { _ = try client.send(EndpointRequest(.getKey, key.text)) }
@@ -47,7 +51,7 @@ struct JobSelection {
                 let matches = try client.jobs(matching: pattern)
                 // Advice that names a job must not affect others, even if its name looks like a pattern.
                 let named = matches.filter { $0.key.utf8.elementsEqual(pattern.description.utf8) }
-                if named.isEmpty { self.isSingle = false }
+                if named.isEmpty { (self.isSingle, isNamed) = (false, false) }
                 for job in named.isEmpty ? matches : named {
                     try job.requireReadable(
                         "cannot \(verb) \(TerminalSanitizer.shellQuote(pattern.description))")
@@ -68,7 +72,14 @@ struct JobSelection {
                         exitStatus: .unknownKey)
                 }
             }
-            self.keys += keys.filter { seen.insert($0).inserted }
+            let added = keys.filter { seen.insert($0).inserted }
+            self.keys += added
+            if isNamed { self.namedKeys.formUnion(keys) }
+            if !isNamed, pattern.description == "*" {
+                self.windowKeys.formUnion(added)
+            } else {
+                self.windowKeys.subtract(keys)
+            }
         }
     }
 

@@ -16,7 +16,8 @@ struct StartCommand: ParsableCommand {
             for a run that is still within its 'ready.timeout'.
 
             With several jobs, each line begins with the job's name. A pattern does not select \
-            finished jobs.
+            finished jobs. The pattern '*' starts only the jobs that "holdfast stop '*'" has stopped, \
+            and lists those that stay stopped.
 
             EXIT STATUS:
               0   The job is running, or is scheduled for its next tick.
@@ -38,12 +39,19 @@ struct StartCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.connection.client()
-        var jobs = try JobSelection(self.keys, to: "start", client) { $0.phase != .finished }
+        var jobs = try JobSelection(self.keys, to: "start", client) {
+            $0.phase != .finished || $0.stoppedBy == .window
+        }
+        let windowKeys = jobs.windowKeys
+        func request(_ key: Key) -> EndpointRequest<KeyDocument> {
+            EndpointRequest(.startJob, key.text).with(.inWindow, windowKeys.contains(key))
+        }
+        jobs.listRemaining("stopped", until: "start", \.stoppedBy)
         // A job may depend on a later one. Each start is sent once, because another could repeat the job.
         var results: [Key: Result<KeyDocument, APIFailure>] = [:]
-        for key in jobs.keys.dropFirst() where !self.waitOptions.noWait {
+        for key in jobs.keys.dropFirst(windowKeys.isEmpty ? 1 : 0) where !self.waitOptions.noWait {
             results[key] = Result { () throws(APIFailure) in
-                try client.send(EndpointRequest(.startJob, key.text))
+                try client.send(request(key))
             }
             if case .failure(let failure) = results[key], failure.exitStatus != .temporary {
                 continue
@@ -54,13 +62,22 @@ struct StartCommand: ParsableCommand {
             var document =
                 try results[key]?.get()
                 ?? client.start(
-                    key, "start", self.waitOptions, with: EndpointRequest(.startJob, key.text))
+                    key, "start", self.waitOptions, with: request(key))
+            // A job that was idle, or had failed before the window, does not start.
+            if windowKeys.contains(key),
+                document.desiredState != .running || [.failed, .finished].contains(document.phase)
+            {
+                if self.waitOptions.json { try Output.json(document) }
+                return
+            }
             if results[key] != nil, document.phase != .scheduled {
                 document = try client.waitUntilReady(
                     key, above: 0, timeout: CommandDeadline.remaining)
             }
             if self.waitOptions.json { try Output.json(document) }
-            client.noteSkippedTicks(of: key, zone: document.timeZone)
+            if !windowKeys.contains(key) {
+                client.noteSkippedTicks(of: key, zone: document.timeZone)
+            }
             guard !self.waitOptions.noWait else { return }
             try RunLocationPrinter.showOutcome(
                 document, quiet: self.waitOptions.json, isNamed: !jobs.isSingle)

@@ -15,6 +15,9 @@ struct StopCommand: ParsableCommand {
             with 'holdfast start'. With --keep-schedule, only the present run of a scheduled job \
             ends, and its next tick runs as usual.
 
+            The pattern '*' opens a maintenance window, which "holdfast start '*'" closes. Jobs \
+            that were stopped by name then stay stopped, and ticks are treated as after an outage.
+
             Several jobs are stopped in the reverse order of 'depends_on': a job is stopped only \
             after the named jobs that depend on it have exited. --timeout applies to each job.
 
@@ -54,15 +57,20 @@ struct StopCommand: ParsableCommand {
             let jobs = try JobSelection(self.keys, to: "stop", client) { $0.timeZone != nil }
             return try jobs.forEach { try self.stopRun(of: $0, client) }
         }
-        let keys = try JobSelection(self.keys, to: "stop", client) { $0.phase != .finished }.keys
+        let jobs = try JobSelection(self.keys, to: "stop", client) { $0.phase != .finished }
+        let keys = jobs.keys
+        func request(_ key: Key) -> EndpointRequest<KeyDocument> {
+            EndpointRequest(.stopJob, key.text).with(.inWindow, jobs.windowKeys.contains(key))
+        }
         let groups = keys.count == 1 ? [keys] : try self.stopOrder(of: keys, client)
         for (index, group) in groups.enumerated() {
             // The jobs of one group stop at the same time.
             for key in group.dropFirst() where !self.waitOptions.noWait {
-                _ = try client.send(EndpointRequest(.stopJob, key.text))
+                _ = try client.send(request(key))
             }
             for key in group {
-                try self.stop(key, client, before: Array(groups[(index + 1)...].joined()))
+                try self.stop(
+                    key, request(key), client, before: Array(groups[(index + 1)...].joined()))
             }
         }
         client.warnOfDependents(of: keys.map(\.text))
@@ -109,10 +117,12 @@ struct StopCommand: ParsableCommand {
     /// Stops a job, and throws if it has not exited in time.
     ///
     /// `later` are the jobs that are then not stopped.
-    private func stop(_ key: Key, _ client: HoldfastClient, before later: [Key]) throws {
+    private func stop(
+        _ key: Key, _ request: EndpointRequest<KeyDocument>, _ client: HoldfastClient,
+        before later: [Key]
+    ) throws {
         let document = try TerminalWaitNotice.during("\(key) to stop") {
-            try client.send(
-                EndpointRequest(.stopJob, key.text).with(.wait, self.waitOptions.timeout))
+            try client.send(request.with(.wait, self.waitOptions.timeout))
         }
         if self.waitOptions.json { try Output.json(document) }
         guard !self.waitOptions.noWait else { return }

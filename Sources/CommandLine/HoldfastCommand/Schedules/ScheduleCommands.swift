@@ -40,6 +40,10 @@ struct PauseCommand: ParsableCommand {
 
             A paused queue accepts tasks but starts none. Its running tasks continue.
 
+            The pattern '*' opens a maintenance window for all schedules and queues, also for \
+            those that are created in it. It leaves each job's own pause alone, and its ticks are \
+            treated as after an outage. No other pattern shortens a pause.
+
             EXIT STATUS:
               0   The schedule or queue is paused.
               4   The job or queue does not exist.
@@ -51,6 +55,9 @@ struct PauseCommand: ParsableCommand {
 
               # Pause for two hours, and record the reason.
               holdfast pause nightly-invoice --for 2h --note 'database upgrade'
+
+              # Open a maintenance window.
+              holdfast pause '*' --for 2h
 
               # Start no task of a queue for 10 minutes.
               holdfast pause payments --for 10m
@@ -77,21 +84,25 @@ struct PauseCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.connection.client()
-        let jobs = try JobSelection(self.keys, to: "pause", client) {
-            $0.timeZone != nil || $0.tasks != nil
+        let jobs = try JobSelection(self.keys, to: "pause", client, where: \.canBePaused)
+        try jobs.forEach {
+            try self.pause(
+                $0, inWindow: jobs.windowKeys.contains($0), isNamed: jobs.namedKeys.contains($0),
+                client)
         }
-        try jobs.forEach { try self.pause($0, client) }
+        try jobs.forEachLateJob(client, where: \.canBePaused) {
+            try self.pause($0, inWindow: true, isNamed: false, client)
+        }
     }
 
-    private func pause(_ key: Key, _ client: HoldfastClient) throws {
-        let timer = try client.unlessQueue(key) {
-            try await $0.pauseSchedule(key.text, for: self.duration, note: self.note)
+    private func pause(_ key: Key, inWindow: Bool, isNamed: Bool, _ client: HoldfastClient) throws {
+        func request<Document>(_ endpoint: Endpoint<Void, Document>) -> EndpointRequest<Document> {
+            EndpointRequest(endpoint, key.text).with(.pauseDuration, self.duration)
+                .with(.note, self.note.isEmpty ? nil : self.note).with(.inWindow, inWindow)
+                .with(.keepsLongerPause, !isNamed && !inWindow)
         }
-        guard let timer else {
-            return try self.options.show(
-                client.wait {
-                    try await $0.pauseQueue(key.text, for: self.duration, note: self.note)
-                })
+        guard let timer = try client.unlessQueue(key, request(.pauseSchedule)) else {
+            return try self.options.show(client.send(request(.pauseQueue)))
         }
         let note = timer.state == .paused ? timer.note : nil
         try self.options.show(
@@ -105,6 +116,9 @@ struct ResumeCommand: ParsableCommand {
         commandName: "resume",
         abstract: "Resume a paused schedule or queue.",
         discussion: """
+            The pattern '*' only closes the maintenance window, and lists the jobs that stay paused. \
+            A job's name ends both its own pause and its part in the window.
+
             A schedule that is not paused may be blocked, because the clocks were ahead and were \
             then set back. The command restarts such a schedule at the current time, so ticks that \
             ran early run again. Otherwise it has no effect.
@@ -128,16 +142,24 @@ struct ResumeCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.connection.client()
-        let jobs = try JobSelection(self.keys, to: "resume", client) {
-            $0.timeZone != nil || $0.tasks != nil
+        let jobs = try JobSelection(self.keys, to: "resume", client, where: \.canBePaused)
+        try jobs.forEach { try self.resume($0, inWindow: jobs.windowKeys.contains($0), client) }
+        try jobs.forEachLateJob(client, where: \.canBePaused) {
+            try self.resume($0, inWindow: true, client)
         }
-        try jobs.forEach { try self.resume($0, client) }
+        jobs.listRemaining("paused", until: "resume", \.pausedBy)
     }
 
-    private func resume(_ key: Key, _ client: HoldfastClient) throws {
-        let timer = try client.unlessQueue(key) { try await $0.resumeSchedule(key.text) }
-        guard let timer else {
-            return try self.options.show(client.wait { try await $0.resumeQueue(key.text) })
+    private func resume(_ key: Key, inWindow: Bool, _ client: HoldfastClient) throws {
+        let request = EndpointRequest(.resumeSchedule, key.text).with(.inWindow, inWindow)
+        guard let timer = try client.unlessQueue(key, request) else {
+            return try self.options.show(
+                client.send(EndpointRequest(.resumeQueue, key.text).with(.inWindow, inWindow)))
+        }
+        if inWindow, timer.isPaused == true {
+            return try self.options.show(
+                timer,
+                "'\(key)' is still \(timer.state == .paused ? timer.note ?? "paused" : "paused")")
         }
         let start = "holdfast start \(shell: key)"
         let next =
@@ -145,8 +167,12 @@ struct ResumeCommand: ParsableCommand {
             ? ", but the job is stopped; run '\(start)' to start it"
             : timer.next.map { "; next run: \($0)" } ?? ""
         try self.options.show(timer, "resumed the schedule of '\(key)'\(next)")
-        client.noteSkippedTicks(of: key, zone: timer.timeZone)
+        if !inWindow { client.noteSkippedTicks(of: key, zone: timer.timeZone) }
     }
+}
+
+extension KeyDocument {
+    fileprivate var canBePaused: Bool { self.timeZone != nil || self.tasks != nil }
 }
 
 extension HoldfastClient {
@@ -166,15 +192,14 @@ extension HoldfastClient {
     ///
     /// A failed lookup is ignored, so that the user sees the error of the change itself.
     fileprivate func unlessQueue(
-        _ key: Key,
-        _ change: @escaping @Sendable (HoldfastClient) async throws -> ScheduledJobDocument
+        _ key: Key, _ change: EndpointRequest<ScheduledJobDocument>
     ) throws(APIFailure) -> ScheduledJobDocument? {
         func isQueue(stale: Bool) -> Bool {
             (try? self.wait { try await $0.describe(key.text, stale: stale) })?.tasks != nil
         }
         if isQueue(stale: true) { return nil }
         do {
-            return try self.wait(for: change)
+            return try self.send(change)
         } catch  where error.status == 409 && isQueue(stale: false) {
             // This host had not learned of the queue yet.
             return nil
