@@ -25,6 +25,11 @@ struct RunCommand: ParsableCommand {
             looked up in that host's PATH. A relative path of a program is resolved against your \
             current directory. The job starts in /, unless you pass --directory.
 
+            With --like, the command runs once, with that job's user, group, directories, variables, \
+            container, limits, sandbox and 'hosts', but with your rights. It prefers the job's \
+            host, and can run beside the job. A relative program is in the job's directory. Hooks, \
+            ports, addresses and the runtime directory are not copied.
+
             Holdfast cannot stop work that the command hands to a daemon or another machine, as \
             'docker run' and 'ssh' do. Two copies of such work can run at once.
 
@@ -54,6 +59,9 @@ struct RunCommand: ParsableCommand {
               # Run a command once, and show its output here.
               holdfast run migrate --attach -- /opt/app/migrate
 
+              # Run a command with the user, directory and secrets of web.
+              holdfast run fix --like web --attach -- ./manage.py clearsessions
+
               # Copy a directory from a host of the cluster.
               holdfast run backup --attach -- tar cz /srv/data > data.tgz
 
@@ -81,6 +89,11 @@ struct RunCommand: ParsableCommand {
             valueName: "count"))
     var retries: UInt?
 
+    @Option(
+        help: .init("Run once, in the surroundings of this job.", valueName: "job"),
+        completion: .keys, transform: Key.argument)
+    var like: Key?
+
     @OptionGroup var options: JobOptions
 
     @Option(
@@ -105,6 +118,11 @@ struct RunCommand: ParsableCommand {
         guard !self.command.isEmpty else {
             throw ValidationError("missing command; add one after '--'")
         }
+        guard self.like == nil || self.restart == nil && self.like != self.key else {
+            throw ValidationError(
+                "--like runs once under a name of its own, so it takes no --restart, and not the name of that job"
+            )
+        }
         guard self.attach || self.retries == nil else {
             throw ValidationError("--retries requires --attach; use --restart for other jobs")
         }
@@ -118,12 +136,22 @@ struct RunCommand: ParsableCommand {
     }
 
     func run() throws {
-        let job = try self.options.makeJob(
-            self.command, Placement(require: self.require.sorted(), prefer: self.prefer.sorted()),
-            restart: self.attach ? .never : self.restart)
+        let placement = Placement(require: self.require.sorted(), prefer: self.prefer.sorted())
+        var job = try self.options.makeJob(
+            self.command, placement, restart: self.attach ? .never : self.restart)
         Output.warnOfDaemon(in: self.command)
         Output.noteLiteralVariables(in: self.command, self.options.environment)
         let client = try self.connection.client()
+        if let like = self.like {
+            job = try JobModel(like, client).job(self.command, self.options, placement)
+            guard try !self.attach || job.spec().container == nil else {
+                throw CommandFailure(
+                    summary: "cannot attach to a command like '\(like)'",
+                    why: "that job runs in a container",
+                    next: "omit --attach, and see 'holdfast logs \(shell: self.key) --follow'",
+                    exitStatus: .badData)
+            }
+        }
         if self.attach { throw ExitCode(try self.runAttached(job, client)) }
         let document = try client.start(
             self.key, "start", self.waitOptions,
