@@ -110,6 +110,7 @@ final class QueueService {
         let attempts = task.attempts.suffix(Int(clamping: task.attemptCount))
         document.runs = attempts.map { RunDocument($0.outcome, includesOutput: true) }
         if task.isHeldByRecovery { document.recovered = true }
+        if task.successor != nil { document.again = true }
         if !task.dependencies.isEmpty { document.waitingFor = task.dependencies.map(\.id.text) }
         if document.state == .pending { document.due = Timestamp.format(task.due) }
         document.slot = attempts.last.flatMap {
@@ -155,6 +156,9 @@ final class QueueService {
                         if request.again == true, let entry,
                             let next = entry.task.flatMap(task.replacing)
                         {
+                            if let failure = self.obstacle(toQueueing: next, name) {
+                                return completion(.failure(failure))
+                            }
                             return write(
                                 next, if: .token(entry.token), isNew: isNew, tries: tries - 1)
                         }
@@ -202,6 +206,20 @@ final class QueueService {
         } catch {
             completion(.failure(error))
         }
+    }
+
+    /// Returns an error if a running task cannot store its successor.
+    private func obstacle(toQueueing task: QueuedTask, _ name: QueuedTaskID) -> APIFailure? {
+        guard task.successor != nil else { return nil }
+        let summary = "cannot add the task '\(name.id)' again"
+        let wait = "run 'holdfast queue wait \(shell: name.queue) \(shell: name.id)' first"
+        guard task.sizeWithoutAttempts <= QueuedTask.byteLimit else {
+            return APIFailure(
+                status: 409, summary: summary,
+                why: "it is running, and both tasks together exceed \(QueuedTask.byteLimit) bytes",
+                next: wait + "; nothing was added", exit: .temporary)
+        }
+        return self.context.upgradeFailure(summary, feature: "--again during a run", until: wait)
     }
 
     private func result(ofAdding name: QueuedTaskID, _ response: NodeResponse, isNewQueue: Bool)

@@ -27,7 +27,7 @@ public struct TaskRequest: Codable, Sendable {
     public var priority: Int?
     /// Whether to create the queue with default settings if it does not exist.
     public var create: Bool?
-    /// Whether the task replaces one with the same key that is done or has failed.
+    /// Whether the task replaces one with the same key that is done or has failed, or follows one that is running.
     public var again: Bool?
     /// The IDs of up to 100 tasks of the same queue that must succeed before this task runs.
     ///
@@ -76,6 +76,8 @@ public struct TaskDocument: Codable, Sendable {
 
     /// `true` if the task is held because it may have run before a recovery; otherwise absent.
     public var recovered: Bool?
+    /// `true` if the task was added again during its run, and runs once more; otherwise absent.
+    public var again: Bool?
     /// The ID of the task, unique within its queue.
     public var id: String
     /// The current lifecycle state.
@@ -120,7 +122,8 @@ public struct TaskDocument: Codable, Sendable {
     }
 
     enum CodingKeys: String, CodingKey {
-        case recovered, id, state, command, priority, added, due, host, token, slot, attempts, runs
+        case recovered, again, id, state, command, priority, added, due, host, token, slot,
+            attempts, runs
         case created, blocked
         case waitingFor = "waiting_for"
         case didDefineQueue = "queue_defined"

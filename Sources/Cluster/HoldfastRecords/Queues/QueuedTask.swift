@@ -75,6 +75,9 @@ package struct QueuedTask: StoredRecord, Hashable, Sendable {
     package var isStaged = false
     /// The dependencies whose success the dispatcher has yet to record (C28).
     package var dependencies: [TaskDependency] = []
+    /// The encoded task that `queue add --again` has added during a run, which replaces this one once
+    /// it is done or has failed.
+    package private(set) var successor: [UInt8]?
     /// The fields of a later release, which a rewrite keeps.
     var unknownFields = UnknownFields()
 
@@ -148,7 +151,7 @@ package struct QueuedTask: StoredRecord, Hashable, Sendable {
                 next.phase = .failed
             }
         }
-        return next
+        return self.successor.flatMap { try? QueuedTask(bytes: $0).replacing(ended: next) } ?? next
     }
 
     /// Returns the task's state after `queue retry`: due now, with its retry counts reset.
@@ -164,17 +167,36 @@ package struct QueuedTask: StoredRecord, Hashable, Sendable {
         return next
     }
 
-    /// Returns this new task as the replacement of `earlier`, for `queue add --again`.
+    /// Returns the entry's value after `queue add --again` has found `earlier` in it.
+    ///
+    /// A run that may have begun could miss what the caller has just changed, so this task follows it.
+    ///
+    /// - Returns: `nil` if `earlier` has yet to start, is held or is being deleted.
+    package func replacing(_ earlier: QueuedTask) -> QueuedTask? {
+        guard earlier.assignment != nil, !earlier.isDeleted else {
+            return self.replacing(ended: earlier)
+        }
+        var next = earlier
+        next.successor = self.bytes
+        return next
+    }
+
+    /// Returns this new task in place of one that is done or has failed.
     ///
     /// It keeps the last earlier attempt, so that its fencing tokens are higher. That attempt does
     /// not count in `attemptCount`.
-    ///
-    /// - Returns: `nil` unless `earlier` is done or has failed.
-    package func replacing(_ earlier: QueuedTask) -> QueuedTask? {
+    private func replacing(ended earlier: QueuedTask) -> QueuedTask? {
         guard earlier.phase == .done || earlier.phase == .failed else { return nil }
         var next = self
         next.attempts = earlier.attempts.suffix(1)
         return next
+    }
+
+    /// The size that counts toward `byteLimit`.
+    package var sizeWithoutAttempts: Int {
+        var task = self
+        task.attempts = []
+        return task.bytes.count
     }
 
     /// The task's state after `queue delete`, or `nil` if it has no slot and can be deleted
@@ -248,7 +270,10 @@ package struct QueuedTask: StoredRecord, Hashable, Sendable {
                 } read: { (r) throws(WireFormatError) in
                     TaskDependency(id: try r.key(), token: try r.counter())
                 }, limit: TaskDependency.limit), default: [], get: { $0.dependencies },
-            set: { $0.dependencies = $1 })
+            set: { $0.dependencies = $1 }),
+        .init(
+            2, .list(of: .integer(), limit: Self.byteLimit), get: { $0.successor },
+            set: { $0.successor = $1 }),
     ]
 
     package var bytes: [UInt8] {

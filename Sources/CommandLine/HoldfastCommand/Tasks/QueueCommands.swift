@@ -22,8 +22,8 @@ struct QueueCommand: ParsableCommand {
               holdfast queue add media -- /opt/app/resize a.jpg
               holdfast queue list media
 
-              # Retry all failed tasks, but no held ones.
-              holdfast queue retry media --state failed
+              # Retry all failed tasks.
+              holdfast queue retry media --failed
             """,
         subcommands: [
             QueueAddCommand.self, QueueListCommand.self, QueueShowCommand.self,
@@ -61,7 +61,7 @@ struct QueueAddCommand: ParsableCommand {
               # Add a task at most once, even if this command is repeated.
               holdfast queue add media --key a.jpg -- /opt/app/resize a.jpg
 
-              # Rebuild an index, unless a rebuild is already pending or running.
+              # Rebuild an index, unless a rebuild is already waiting to start.
               holdfast queue add search --key reindex --again -- /opt/app/reindex
 
               # Run a task after two others have succeeded.
@@ -81,7 +81,10 @@ struct QueueAddCommand: ParsableCommand {
                     + "finished one. (default: a generated ID)"))
     var key: String?
 
-    @Flag(help: "Replace the task with this --key if it is done or has failed.")
+    @Flag(
+        help:
+            "Replace the task with this --key if it is done or has failed. If it is running, run it once more afterward."
+    )
     var again = false
 
     @Option(
@@ -203,16 +206,13 @@ struct TaskStateOptions: ParsableArguments {
     @Option(help: "Select tasks in this state. Can be repeated.")
     var state: [CaseArgument<TaskDocument.State>] = []
 
-    @Flag(help: "Select failed and held tasks.")
+    @Flag(help: "Select failed tasks and, except for 'retry', held ones.")
     var failed = false
 
-    var selected: Set<TaskDocument.State> {
-        Set(self.state.map(\.value) + (self.failed ? [.failed, .held] : []))
-    }
-
-    /// Returns the request that lists the selected tasks of a queue.
-    func request(for queue: Key) -> EndpointRequest<TaskList> {
-        EndpointRequest(.listTasks, queue.text).with(.taskStates, self.selected)
+    func selected(includingHeld: Bool = true) -> Set<TaskDocument.State> {
+        Set(
+            self.state.map(\.value)
+                + (!self.failed ? [] : includingHeld ? [.failed, .held] : [.failed]))
     }
 }
 
@@ -286,7 +286,9 @@ struct QueueListCommand: ParsableCommand {
     private func listTasks(_ queue: Key, _ client: HoldfastClient) throws -> Int {
         var (list, count, held) = (TaskList(), 0, TaskDocument?.none)
         var table = Table(["TASK", "STATE", "RUNS", "COMMAND"], rightAligned: ["RUNS"])
-        try client.forEachPage(of: self.states.request(for: queue)) { tasks in
+        let request = EndpointRequest(.listTasks, queue.text).with(
+            .taskStates, self.states.selected())
+        try client.forEachPage(of: request) { tasks in
             count += tasks.count
             guard !self.json, !tasks.isEmpty else { return list.tasks += tasks }
             held = held ?? tasks.first { $0.state == .held }
@@ -405,17 +407,29 @@ struct TaskSelection: ParsableArguments {
     @OptionGroup var connection: ConnectionOptions
 
     func validate() throws {
-        guard self.tasks.isEmpty != self.states.selected.isEmpty else {
+        guard self.tasks.isEmpty != self.states.selected().isEmpty else {
             throw ValidationError("select tasks either by ID or with --failed or --state")
         }
     }
 
-    func perform(_ endpoint: Endpoint<Void, TaskDocument>, _ pastTense: String) throws {
+    func perform(_ endpoint: Endpoint<Void, TaskDocument>, _ pastTense: String, includingHeld: Bool)
+        throws
+    {
         let client = try self.connection.client()
+        let states = self.states.selected(includingHeld: includingHeld)
         var (ids, count) = (self.tasks, 0)
         if ids.isEmpty {
-            try client.forEachPage(of: self.states.request(for: self.queue)) {
-                ids += $0.map(\.id)
+            var heldCount = 0
+            let request = EndpointRequest(.listTasks, self.queue.text)
+            try client.forEachPage(of: request.with(.taskStates, self.states.selected())) { tasks in
+                let selected = tasks.filter { states.contains($0.state) }
+                ids += selected.map(\.id)
+                heldCount += tasks.count - selected.count
+            }
+            if heldCount > 0 {
+                Output.error(
+                    "note: not repeating \(Formatting.count(heldCount, "held task")), which may have run; "
+                        + "see 'holdfast queue list \(shell: self.queue) --state held'")
             }
         }
         defer {
@@ -427,7 +441,7 @@ struct TaskSelection: ParsableArguments {
             do throws(APIFailure) {
                 let task = try client.send(
                     EndpointRequest(endpoint, self.queue.text, id)
-                        .with(.taskStates, self.states.selected),
+                        .with(.taskStates, states),
                     checkWith: QueueCommand.list(self.queue))
                 count += 1
                 if task.state == .pending, let text = task.dependencyText {
@@ -450,7 +464,8 @@ struct QueueRetryCommand: ParsableCommand {
         abstract: "Retry failed or held tasks, or run delayed tasks now.",
         discussion: """
             Select the tasks by ID, or with --failed or --state. A held task may already have run \
-            in part or in full, so check its effects first.
+            in part or in full, so --failed does not select it. Check its effects, and then name it \
+            or use '--state held'.
 
             Exit status: 0 success; 1 the task is running or done; 4 unknown queue or task; 69 \
             no quorum.
@@ -459,13 +474,13 @@ struct QueueRetryCommand: ParsableCommand {
               # Retry one task.
               holdfast queue retry media a.jpg
 
-              # Retry all failed tasks, but no held ones.
-              holdfast queue retry media --state failed
+              # Retry all failed tasks.
+              holdfast queue retry media --failed
             """)
 
     @OptionGroup var selection: TaskSelection
 
-    func run() throws { try self.selection.perform(.retryTask, "requeued") }
+    func run() throws { try self.selection.perform(.retryTask, "requeued", includingHeld: false) }
 }
 
 /// `holdfast queue delete`: deletes tasks from a queue.
@@ -487,7 +502,7 @@ struct QueueDeleteCommand: ParsableCommand {
 
     @OptionGroup var selection: TaskSelection
 
-    func run() throws { try self.selection.perform(.deleteTask, "deleted") }
+    func run() throws { try self.selection.perform(.deleteTask, "deleted", includingHeld: true) }
 }
 
 extension QueueDocument {
@@ -518,7 +533,10 @@ extension TaskDocument {
     }
 
     fileprivate var note: String? {
-        if let host { return "on \(TerminalSanitizer.sanitize(host))" }
+        if let host {
+            return "on \(TerminalSanitizer.sanitize(host))"
+                + (self.again == true ? "; runs again afterward" : "")
+        }
         var notes = self.runs.suffix(1).map(Formatting.outcome)
         if self.recovered == true { notes.append("may have run before the recovery") }
         if let text = self.dependencyText { notes.append(text) }
