@@ -28,6 +28,7 @@ struct SimulatorTests {
         case .guards: ([2], [\.guardKills, \.guardStops, \.guardDisconnections])
         case .forgetful: ([3], [\.diskRollbacks, \.amnesias])
         case .schedules: ([1], [\.wallClockSteps, \.powerCuts, \.launches])
+        case .ticks: ([1], [\.launches, \.slowLaunches])
         case .entries: ([2], [\.agentCrashes, \.isolations, \.bindingEnds])
         case .locks: ([1], [\.agentCrashes, \.isolations, \.lockGrants])
         case .queues: ([5], [\.tasks, \.taskRuns, \.poisonTaskCrashes, \.rivalOperations])

@@ -658,6 +658,28 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
 
     /// A change decides ticks without checking the record's last decided tick.
     case c7TickAfterLast
+    /// A manual run takes the place of a run that is in progress.
+    case c7ManualRunWaits
+    /// A backfill counts as the last run of its job.
+    case c7BackfillChangesNoAlert
+    /// A successful backfill releases the tick of a dependent.
+    case c17BackfillReleasesNothing
+    /// A tick that is due during a backfill is skipped.
+    case c7TickOutlastsBackfill
+    /// Closing a window ends a job's own pause.
+    case c40OwnPauseStays
+    /// Closing a window starts a job that was stopped by name during it.
+    case c40OwnStopStays
+    /// Ticks are decided in a maintenance window.
+    case c40WindowHolds
+    /// By default, a tick is missed after 30 seconds.
+    case c7LateTickRuns
+    /// A tick is missed while its dependency is still running.
+    case c17TickOutlastsDependency
+    /// A tick ignores where its dependency has run.
+    case c17ChainStaysOnHost
+    /// A run with an operator's arguments has the rights of its job.
+    case g24ArgumentsLimitRights
     /// A tick is decided although a pause of the job was chosen before it.
     case c7PauseHolds
     /// A newly applied schedule fires ticks from before it was applied.

@@ -11,6 +11,19 @@ extension MutationTest {
             Self.randomized(.schedules, .c7SkippedTickIsReported, violates: [.oneOutcomePerTick]),
             Self.randomized(
                 .schedules, .c7LostTickObeysPolicy, violates: [.oneOutcomePerTick]),
+            Self.randomized(.ticks, .c7ManualRunWaits, violates: [.oneOutcomePerTick]),
+            Self.randomized(.ticks, .c7BackfillChangesNoAlert, violates: [.backfillIsInvisible]),
+            Self.randomized(
+                .ticks, .c17BackfillReleasesNothing,
+                violates: [.backfillIsInvisible, .dependenciesAreMet]),
+            Self.randomized(.ticks, .c7TickOutlastsBackfill, violates: [.backfillIsInvisible]),
+            Self.randomized(.ticks, .c40OwnPauseStays, violates: [.windowKeepsOwnState]),
+            Self.randomized(.ticks, .c40OwnStopStays, violates: [.windowKeepsOwnState]),
+            Self.randomized(.ticks, .c40WindowHolds, violates: [.oneOutcomePerTick]),
+            Self.randomized(.ticks, .c7LateTickRuns, violates: [.lateTickRuns]),
+            Self.randomized(.ticks, .c17TickOutlastsDependency, violates: [.lateTickRuns]),
+            Self.randomized(.ticks, .c17ChainStaysOnHost, violates: [.chainStaysOnHost]),
+            Self.randomized(.ticks, .g24ArgumentsLimitRights, violates: [.argumentsLimitRights]),
             Self.tickScenario(
                 .c7PauseHolds, "a job is paused at the moment of a tick",
                 Self.pauseRacesWithTick(_:)),

@@ -67,6 +67,7 @@ package struct Simulation: Sendable {
     var distance = DistanceState()
     var wrongClock = WrongClockState()
     var drains = DrainState()
+    var operators = OperatorWorkload()
     var laterRelease: LaterRelease?
     /// The lease duration of each host whose configuration has changed.
     var leaseDurations: [Int: Duration] = [:]
@@ -191,6 +192,7 @@ package struct Simulation: Sendable {
             self.run(for: self.settings.convergencePhase)
             self.requireGoodHosts()
             self.requireEndedMoves()
+            self.requireClosedWindows()
             self.requireEndedDeployments()
             self.requireConvergence()
             self.requireAnnouncedAddresses()

@@ -46,6 +46,8 @@ package struct SimulationSettings: Sendable {
     package var killDelayAfterResume = Duration.zero
     /// Whether clients apply jobs with schedules.
     package var hasSchedules = false
+    /// Whether operators run, pause and stop a chain of schedules, on hosts whose launches queue.
+    package var hasOperators = false
     /// Whether clients add tasks to queues, and agents dispatch them.
     package var hasQueues = false
     /// Whether agents run all controllers, and clients give them work.

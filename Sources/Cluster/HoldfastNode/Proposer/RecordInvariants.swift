@@ -47,6 +47,8 @@ extension KeyRecord {
     ) -> InvariantViolation? {
         guard let old else { return nil }
         switch change {
+        case .joiningWindow(let change, _):
+            return self.violation(after: change, of: old, isClosed: isClosed)
         case .lock(let change): return self.lockViolation(after: change, of: old)
         case .schedule(.decideTicks(let plan, _, _, _)):
             if let violation = self.tickViolation(after: plan, of: old) { return violation }

@@ -94,7 +94,6 @@ extension Node {
                 .resume(
                     request: nonce, at: now, isTimeConfirmed: self.clock.isConfirmed(at: self.now)))
         }
-        // mutant c40NewJobJoins: false
         if change.mayCreateScheduleOrQueue,
             let pause = self.learner.dependencies.windowPause(at: self.wall)
         {

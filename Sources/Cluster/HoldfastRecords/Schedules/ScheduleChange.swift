@@ -59,6 +59,7 @@ package enum ScheduleChange: Hashable, Sendable {
                 manual?.isBackfill = true
             }
             if next.holder == nil, !next.canStart(at: now) { state.yield(to: manual) }
+            // mutant c7ManualRunWaits: true
             guard !state.isBusy, next.holder == nil else { return .keep(.running) }
             state.run = UnfinishedTick(tick: now, isManual: true)
             state.run?.request = manual

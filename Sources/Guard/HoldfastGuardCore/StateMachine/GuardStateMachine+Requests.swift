@@ -135,7 +135,6 @@ extension GuardStateMachine {
             return run.reports
         }
         let refusal = self.refusal(of: spec, at: now) ?? (isAllowed ? nil : .userNotAllowed)
-        // mutant g12BurstQueues: false
         if refusal == nil, mayQueue, self.hasQueuedLaunches || !self.hasRoomToLaunch {
             self.queuedLaunches.append(spec)
             return []

@@ -18,6 +18,8 @@ package enum FaultProfile: String, CaseIterable, Sendable {
     case forgetful
     /// Jobs tick every few seconds, while hosts crash, links fail and wall clocks are stepped.
     case schedules
+    /// Operators run a chain of schedules by hand and open maintenance windows, during long outages.
+    case ticks
     /// Clients write bound entries, while agents crash and the network is partitioned.
     case entries
     /// Many processes contend for locks, while hosts and agents fail and restart.
@@ -80,6 +82,12 @@ package enum FaultProfile: String, CaseIterable, Sendable {
             var settings = Self.short(seed, keys: 2, Self.schedules(_:))
             settings.hasSchedules = true
             settings.listsKeys = seed % 4 == 0
+            return settings
+        case .ticks:
+            var settings = Self.short(seed, keys: 3, Self.ticks(_:))
+            (settings.hasOperators, settings.hasTemplate) = (true, false)
+            (settings.needsSynchronizedClocks, settings.lease) = (true, .defaults())
+            (settings.faultPhase, settings.convergencePhase) = (.seconds(260), .seconds(70))
             return settings
         case .entries:
             var settings = Self.short(seed, keys: 1, Self.entries(_:))
@@ -529,6 +537,14 @@ package enum FaultProfile: String, CaseIterable, Sendable {
         plan.wallClockSteps = 2
         plan.ignoredStopSignals = 0.2
         plan.requests = 1
+    }
+
+    private static func ticks(_ plan: inout FaultPlan) {
+        (plan.loss, plan.duplication, plan.delay) = (0.01, 0.01, .milliseconds(10))
+        (plan.isolations, plan.maximumCutDuration) = (0.1, .seconds(20))
+        (plan.agentCrashes, plan.guardDisconnections) = (0.1, 0.2)
+        (plan.powerCuts, plan.shutdowns, plan.restartDelay) = (0.1, 0.1, .seconds(60))
+        (plan.failedExits, plan.failedLaunches, plan.requests) = (0.15, 0.03, 0.12)
     }
 
     private static func queues(_ plan: inout FaultPlan) {

@@ -69,7 +69,7 @@ extension Simulation {
             && eligible.contains { self.chosenHost($0.name)?.drain == nil }
     }
 
-    private func calendar(of key: Key) -> TickCalendar? {
+    func calendar(of key: Key) -> TickCalendar? {
         self.chosen(key)?.job?.spec.schedule.flatMap { try? TickCalendar($0, key: key, zone: .utc) }
     }
 
@@ -109,7 +109,7 @@ extension Simulation {
 
     /// Checks that each scheduled dependency of a tick has succeeded since its own latest tick (I29).
     mutating func checkLaunchAfterTicks(_ name: RunID, _ spec: JobSpec) {
-        guard self.settings.hasDrains,
+        guard self.settings.hasDrains || self.settings.hasOperators,
             let id = self.checker.ticks[name.key]?.claims[name.token]?.id, !id.isManual
         else { return }
         for key in spec.dependencies {
@@ -120,7 +120,7 @@ extension Simulation {
             else { continue }
             // The clocks of the hosts differ by up to a second.
             let hasSucceeded = state.outcomes.contains {
-                guard case .ended(let run) = $0.kind else { return false }
+                guard case .ended(let run) = $0.kind, !$0.isBackfill else { return false }
                 return run.status == .succeeded
                     && run.endedAt.milliseconds > latest.milliseconds - 1500
             }

@@ -13,6 +13,8 @@ extension Simulation {
         self.stepTemplates()
         self.stepSupervision()
         self.stepDrains()
+        self.stepOperators()
+        self.checkMissedTicks()
         self.stepDeployments()
         self.stepAddresses()
         if self.haveFaultsEnded {

@@ -50,6 +50,10 @@ struct SimulatedHost: Sendable {
     var launchDeadline: LaunchDeadline?
     /// The launch that is currently blocking the guard, if any.
     var slowLaunch: SlowLaunch?
+    /// The children between their fork and their exec, by slot.
+    ///
+    /// `isAllowed` ends with a signal or a kill.
+    var preparing: [Int: SlowLaunch] = [:]
 
     /// The number of connections that agents have made to the guard, which is also the latest
     /// connection's ID.

@@ -304,6 +304,7 @@ extension Simulation {
         self.checker.tasks.recordLaunchRequest(name, spec)
         self.checker.checkDependencies(of: name, spec)
         self.checkLaunchAfterTicks(name, spec)
+        self.checkLaunchByOperators(name, spec, on: host)
         if self.isWitness(self.hosts[host]), self.isMember(self.hosts[host]) {
             self.checker.fail(.launchRequiresClaim, "the witness launches \(name)")
         }

@@ -15,6 +15,8 @@ extension Simulation {
             GuardStateMachine.Settings(
                 incarnation: self.random.next(), containment: .cgroup, allowedUsers: .any),
             rememberedKeyCount: self.settings.rememberedKeyCount)
+        if self.settings.hasOperators { self.hosts[host].guardProcess?.launchLimit = 1 }
+        self.hosts[host].preparing = [:]
         self.hosts[host].guardObserver = GuardObserver()
         self.hosts[host].slots = [:]
         self.hosts[host].attachedPIDs = [:]
@@ -291,6 +293,9 @@ extension Simulation {
         guard self.hosts[host].guardIncarnation == incarnation, !self.hosts[host].isGuardStopped
         else { return }
         self.enforce(host)
+        if self.hosts[host].guardProcess?.isLaunchDue(at: now) == true {
+            self.step(host, .launchTurn)
+        }
     }
 
     private mutating func enforce(_ host: Int) {
@@ -378,6 +383,9 @@ extension Simulation {
         case .runner(let slot, .stop(let isFenced)):
             guard let name = self.hosts[host].slots[slot] else { return }
             self.requestStop(host, name, isFenced: isFenced)
+        case .signal(let slot) where self.hosts[host].preparing[slot] != nil,
+            .kill(let slot) where self.hosts[host].preparing[slot] != nil:
+            self.hosts[host].preparing[slot]?.isAllowed = false
         case .signal(let slot):
             if let name = self.hosts[host].slots[slot] { self.signal(host, name) }
         case .kill(let slot):
@@ -446,11 +454,37 @@ extension Simulation {
     private mutating func launch(
         _ host: Int, _ spec: LaunchSpec, _ slot: Int, _ deadline: HoldfastCore.ClockReading
     ) {
-        if !self.haveFaultsEnded, self.random.chance(self.plan.slowLaunches) {
+        if self.settings.hasOperators, self.random.chance(0.3) {
+            self.fork(host, SlowLaunch(spec: spec, slot: slot, deadline: deadline, isAllowed: true))
+        } else if !self.haveFaultsEnded, self.random.chance(self.plan.slowLaunches) {
             self.launchSlowly(host, spec, slot, deadline)
         } else {
             self.finishLaunch(host, spec, slot, deadline)
         }
+    }
+
+    /// The timer ID of the event with which a child reaches its exec.
+    static let execTimerID = UInt64.max
+
+    /// Forks a child that waits for the CPU, at most until its own timer kills it (G12).
+    private mutating func fork(_ host: Int, _ launch: SlowLaunch) {
+        self.statistics.slowLaunches += 1
+        self.hosts[host].preparing[launch.slot] = launch
+        let now = self.hosts[host].clock.read(at: self.now).clocks
+        let limit = Duration.nanoseconds(launch.deadline.bootNanoseconds - now.bootNanoseconds)
+        let wait = min(self.random.duration(upTo: .seconds(4)), limit + .milliseconds(1))
+        self.queue.add(
+            .childEnds(host, launch.spec.name, timerID: Self.execTimerID), at: self.now + wait)
+        self.step(host, .forked(slot: launch.slot, processID: Int32(100 + launch.slot)))
+    }
+
+    mutating func finishPreparing(_ host: Int, _ name: RunID) {
+        guard self.hosts[host].guardProcess != nil,
+            let launch = self.hosts[host].preparing.values.first(where: { $0.spec.name == name })
+        else { return }
+        self.hosts[host].preparing[launch.slot] = nil
+        guard launch.isAllowed else { return self.step(host, .launchTooLate(slot: launch.slot)) }
+        self.finishLaunch(host, launch.spec, launch.slot, launch.deadline)
     }
 
     /// Pauses the machine between the guard's last clock check and the exec (S8).

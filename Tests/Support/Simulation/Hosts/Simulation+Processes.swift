@@ -18,7 +18,10 @@ extension Simulation {
         self.statistics.launches += 1
         let isShort = self.random.chance(self.plan.spontaneousExits) && !self.haveFaultsEnded
         let lifetime = self.random.duration(upTo: self.plan.maximumLifetime)
-        let tickLifetime = Self.drawTickLifetime(spec, &self.random)
+        var tickLifetime = Self.drawTickLifetime(spec, &self.random)
+        if self.settings.hasOperators, self.random.chance(0.25) {
+            tickLifetime = self.random.duration(upTo: .seconds(90))
+        }
         self.hosts[host].children[name] = SimulatedProcess(
             name: name, slot: slot, guardIncarnation: self.hosts[host].guardIncarnation,
             epoch: spec.epoch,
@@ -95,6 +98,7 @@ extension Simulation {
     }
 
     mutating func endChild(_ host: Int, _ name: RunID, _ timerID: UInt64) {
+        guard timerID != Self.execTimerID else { return self.finishPreparing(host, name) }
         guard let child = self.hosts[host].children[name], child.timerID == timerID,
             !child.isFrozen, !self.reportMainExit(host, name)
         else { return }

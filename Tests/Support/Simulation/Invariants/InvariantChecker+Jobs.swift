@@ -25,7 +25,8 @@ extension InvariantChecker {
 
     /// Checks that a paused job decides no tick and starts no queued one (C7).
     mutating func checkPause(_ key: String, _ record: KeyRecord, after before: KeyRecord) {
-        guard let old = before.schedule, let now = record.schedule, let pause = old.pause,
+        guard let old = before.schedule, let now = record.schedule,
+            let pause = before.window?.pause.flatMap({ $0.until == nil ? $0 : nil }) ?? old.pause,
             record.lastRequest == before.lastRequest, now.since == old.since
         else { return }
         if pause.until == nil, record.token > before.token, now.run?.isManual == false {

@@ -81,16 +81,27 @@ extension InvariantChecker {
         }
         self.checkAllDecided(key, record, before, added)
         self.checkReported(key, record, added)
+        self.checkBackfills(key, record, added)
+        self.checkTickAfterBackfill(key, old, now, added)
+        if record.job?.spec.schedule?.hasDefaultMissedPolicy == true, record.job == before.job,
+            let last = added.last, last.last == now.decidedThrough,
+            [.missed(.noHost), .missed(.dependency), .missed(.drained)].contains(last.kind)
+        {
+            self.missedTicks.append((key, last.last))
+        }
     }
 
     /// Checks that a due tick runs, or its job reports a problem, or its file has asked for the skip.
     private mutating func checkReported(_ key: String, _ record: KeyRecord, _ added: [TickOutcome])
     {
         guard let state = record.schedule, let job = record.job, let schedule = job.spec.schedule,
-            job.isWanted, state.pause == nil, job.spec.alertHooks.expectedEvery == nil,
+            job.isWanted, state.pause == nil, record.window == nil,
+            job.spec.alertHooks.expectedEvery == nil,
             let outcome = added.last(where: { $0.last == state.decidedThrough && $0.count > 0 }),
             outcome.last > state.since,
-            !state.outcomes.contains(where: { $0.isManual && $0.last >= outcome.last })
+            !state.outcomes.contains(where: {
+                $0.isManual && !$0.isBackfill && $0.last >= outcome.last
+            })
         else { return }
         let isIntended =
             switch outcome.kind {

@@ -76,6 +76,8 @@ struct InvariantChecker: Sendable {
     private var peerRequests: [PeerRequestID: PeerRequest] = [:]
     private var heartbeatEpochs: [HeartbeatID: Epoch] = [:]
     var staleExecutions: [StaleExecution] = []
+    /// The latest ticks with the default policy that were missed since the last check.
+    var missedTicks: [(key: String, tick: WallTime)] = []
     var ticks: [String: TickState] = [:]
     var tasks = TaskCheckerState()
     var supervision = SupervisionCheckerState()

@@ -71,13 +71,15 @@ extension Simulation {
     /// Occasionally replaces an idle guard by its encoded state, as an upgrade does (G14).
     mutating func reloadGuard(on host: Int) {
         guard self.observesState, self.statistics.events % 8 == 0,
-            let machine = self.hosts[host].guardProcess
+            // A real reload closes the agent's connection, which empties the queue.
+            let machine = self.hosts[host].guardProcess, !machine.hasQueuedLaunches
         else {
             return
         }
-        guard let decoded = try? GuardStateMachine(decoding: machine.encoded()) else {
+        guard var decoded = try? GuardStateMachine(decoding: machine.encoded()) else {
             return self.checker.fail(.defect, "\(self.names[host]) cannot reload its guard")
         }
+        decoded.launchLimit = machine.launchLimit
         self.hosts[host].guardProcess = decoded
     }
 

@@ -156,6 +156,16 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         case cloneIsProven = "I84"
         /// An agent whose guard has the session waits for no absent member.
         case restartDoesNotWait = "I85"
+        /// A backfill changes no alert, releases no dependent, and displaces no tick.
+        case backfillIsInvisible = "I86"
+        /// A closed maintenance window leaves each job's own pause and stop as they were.
+        case windowKeepsOwnState = "I87"
+        /// By default, a tick is missed only after half its interval, and not while its dependency runs.
+        case lateTickRuns = "I88"
+        /// A tick starts on the host of its scheduled dependency.
+        case chainStaysOnHost = "I89"
+        /// No run has more rights than the client that has chosen its arguments.
+        case argumentsLimitRights = "I90"
         /// A view allocates each sequence number once, and none that a member knows to be in use.
         case allocatedOnce = "N3"
         /// A returned sequence number is durable on all members of the view.

@@ -205,6 +205,7 @@ extension JobDefinitionModel.Operation: CustomStringConvertible {
         case .change(.schedule(let change)): "\(change)"
         case .change(.decideMove(let move)): "set the move to \(move.phase)"
         case .change(.pauseQueue(let pause)): pause == nil ? "resume" : "pause"
+        case .change(.window(let change)): "\(change) in a window"
         }
     }
 }

@@ -13,6 +13,7 @@ extension Simulation {
 
     mutating func sendRandomRequest() {
         guard !self.haveFaultsEnded else { return }
+        if self.settings.hasOperators { return self.sendOperatorRequest() }
         if self.settings.hasPools { return self.sendPoolRequest() }
         if self.settings.hasSupervision { return self.sendSupervisionRequest() }
         if !self.entries.isEmpty, self.random.chance(self.settings.entryRequestFraction) {
@@ -51,7 +52,10 @@ extension Simulation {
                 host: host, incarnation: self.hosts[host].agentIncarnation),
             self.checker)
         if case .syncAll = request { self.recordListing(id, on: host) }
-        self.jobHistory.recordRequest(id, request, at: self.now - .zero)
+        // The model of the clients has no maintenance windows.
+        if !self.settings.hasOperators {
+            self.jobHistory.recordRequest(id, request, at: self.now - .zero)
+        }
         self.entryHistory.recordRequest(id, request, at: self.now - .zero)
         self.log(host, "client", "sends request \(id): \(Self.text(request))")
         self.deliverToAgent(host, .requested(id, request))
@@ -119,6 +123,7 @@ extension Simulation {
             "set move \(move.number) of \(key) to \(move.phase)"
         case .change(let key, .schedule(let change)): "\(change) of \(key)"
         case .change(let key, .pauseQueue(let pause)): "\(pause == nil ? "resume" : "pause") \(key)"
+        case .change(let key, .window(let change)): "\(change) of \(key) in a window"
         case .listKeys: "list the keys"
         case .listUnlearned(let prefix): "list the unlearned records of \(prefix)"
         case .syncAll: "learn everything"

@@ -63,6 +63,13 @@ extension Simulation {
             let calendar = try? TickCalendar(schedule, key: key, zone: .utc),
             let next = calendar.next(after: state.decidedThrough)
         else { return nil }
+        if self.settings.hasOperators,
+            record.window != nil || self.waitsForDependency(key, record, tick: next)
+                || self.waitsForDependency(
+                    key, record, tick: calendar.latestTick(through: self.clusterTime))
+        {
+            return nil
+        }
         // The limit exceeds any delay from placement order, a retry or a slow guard.
         let limitMilliseconds: Int64 = 8000
         let late = self.clusterTime.milliseconds - calendar.due(next).milliseconds
