@@ -52,8 +52,12 @@ struct RunNowCommand: ParsableCommand {
               holdfast run-now backup --wait --timeout 1h && ./deploy.sh
             """)
 
-    @Argument(help: JobSelection.help, completion: .keys, transform: KeyPattern.argument)
-    var keys: [KeyPattern] = []
+    @Argument(
+        help: .init(
+            "Job names, quoted patterns such as 'web*', or templates such as worker@. The words "
+                + "after '--' are further arguments for the job's command.", valueName: "key"),
+        completion: .keys)
+    var words: [String]
 
     @Option(
         help: .init(
@@ -74,27 +78,24 @@ struct RunNowCommand: ParsableCommand {
 
     @OptionGroup var connection: ConnectionOptions
 
-    @Argument(
-        parsing: .postTerminator,
-        help: .init("Further arguments for the job's command, after '--'.", valueName: "argument"))
-    var words: [String] = []
-
-    /// The job's arguments.
+    /// The words after `--`, which the parser cannot tell from a list that precedes them.
     ///
-    /// If no name precedes `--`, the words after it are the names.
-    private var arguments: [String] { self.keys.isEmpty ? [] : self.words }
+    /// If no name precedes `--`, those words are the names.
+    private var arguments: [String] {
+        let count = CommandLine.arguments.drop { $0 != "--" }.dropFirst().count
+        return count < self.words.count ? self.words.suffix(count) : []
+    }
     private var isByHand: Bool { self.at != nil || !self.arguments.isEmpty }
 
-    func validate() throws {
-        guard !self.keys.isEmpty || !self.words.isEmpty else {
-            throw ValidationError("Missing expected argument '<key> ...'")
-        }
+    private func patterns() throws -> [KeyPattern] {
+        try self.words.dropLast(self.arguments.count).map(KeyPattern.argument)
     }
+
+    func validate() throws { _ = try self.patterns() }
 
     func run() throws {
         let client = try self.connection.client()
-        let patterns = self.keys.isEmpty ? try self.words.map(KeyPattern.argument) : self.keys
-        let jobs = try JobSelection(patterns, to: "run", client) { $0.timeZone != nil }
+        let jobs = try JobSelection(try self.patterns(), to: "run", client) { $0.timeZone != nil }
         client.warnOfHold()
         try jobs.forEachUntilFailure { try self.run($0, client) }
     }

@@ -51,8 +51,6 @@ struct SimulatedHost: Sendable {
     /// The launch that is currently blocking the guard, if any.
     var slowLaunch: SlowLaunch?
     /// The children between their fork and their exec, by slot.
-    ///
-    /// `isAllowed` ends with a signal or a kill.
     var preparing: [Int: SlowLaunch] = [:]
 
     /// The number of connections that agents have made to the guard, which is also the latest
@@ -143,6 +141,8 @@ struct SlowLaunch: Sendable {
     var deadline: HoldfastCore.ClockReading
     /// Whether the final deadline check before the exec has already passed.
     var isAllowed = false
+    /// Whether the guard has signaled or killed the child before its exec.
+    var isEnded = false
 }
 
 /// The soft deadline of a session, on the leaseholder's clocks (G5, S8).

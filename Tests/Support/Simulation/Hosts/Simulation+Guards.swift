@@ -385,7 +385,7 @@ extension Simulation {
             self.requestStop(host, name, isFenced: isFenced)
         case .signal(let slot) where self.hosts[host].preparing[slot] != nil,
             .kill(let slot) where self.hosts[host].preparing[slot] != nil:
-            self.hosts[host].preparing[slot]?.isAllowed = false
+            self.hosts[host].preparing[slot]?.isEnded = true
         case .signal(let slot):
             if let name = self.hosts[host].slots[slot] { self.signal(host, name) }
         case .kill(let slot):
@@ -455,7 +455,7 @@ extension Simulation {
         _ host: Int, _ spec: LaunchSpec, _ slot: Int, _ deadline: HoldfastCore.ClockReading
     ) {
         if self.settings.hasOperators, self.random.chance(0.3) {
-            self.fork(host, SlowLaunch(spec: spec, slot: slot, deadline: deadline, isAllowed: true))
+            self.fork(host, SlowLaunch(spec: spec, slot: slot, deadline: deadline))
         } else if !self.haveFaultsEnded, self.random.chance(self.plan.slowLaunches) {
             self.launchSlowly(host, spec, slot, deadline)
         } else {
@@ -483,7 +483,7 @@ extension Simulation {
             let launch = self.hosts[host].preparing.values.first(where: { $0.spec.name == name })
         else { return }
         self.hosts[host].preparing[launch.slot] = nil
-        guard launch.isAllowed else { return self.step(host, .launchTooLate(slot: launch.slot)) }
+        guard !launch.isEnded else { return self.step(host, .launchTooLate(slot: launch.slot)) }
         self.finishLaunch(host, launch.spec, launch.slot, launch.deadline)
     }
 
