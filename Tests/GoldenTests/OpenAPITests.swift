@@ -21,6 +21,7 @@ struct OpenAPITests {
             RunDocument.Reason.self, ScheduleTickDocument.Outcome.self,
             ScheduledJobDocument.State.self, TaskDocument.State.self,
             KeyDocument.WaitCause.self, RunDocument.LaunchFailure.self, KeyDocument.Move.State.self,
+            KeyDocument.Suspension.self,
         ]
         for type in types {
             #expect(throws: Never.self, "\(String(reflecting: type))") {

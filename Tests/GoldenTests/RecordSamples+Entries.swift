@@ -40,7 +40,9 @@ extension RecordSamples {
         (assigned.assignedHost, assigned.isStaged) = (self.runOutcome().session.host, true)
         (assigned.failureCount, assigned.attemptCount) = (1, 2)
         assigned.attempts = [QueuedTask.Attempt(assignment: assignment, outcome: self.runOutcome())]
-        var tasks = [("assigned", assigned)]
+        var running = minimal
+        running.phase = .assigned(assignment, isDeleted: false)
+        var tasks = [("assigned", assigned), ("again", minimal.replacing(running) ?? running)]
         for phase in [QueuedTask.Phase.waiting, .done, .failed, .held] {
             var task = minimal
             task.phase = phase

@@ -75,6 +75,12 @@ extension RecordSamples {
             self.keyRecord("paused-queue") {
                 $0.queuePause = SchedulePause(since: self.time(0), until: self.time(60), note: "n")
             },
+            self.keyRecord("in-window") {
+                $0.window = MaintenanceWindow(
+                    pause: SchedulePause(since: self.time(0), until: self.time(60), note: "n"),
+                    stop: .idle)
+            },
+            self.keyRecord("stopped-by-window") { $0.window = MaintenanceWindow(stop: .started) },
             self.keyRecord("failed-on-a-host") {
                 $0.definitionToken = 4
                 $0.hostFailures = JobFailuresByHost([
@@ -118,7 +124,7 @@ extension RecordSamples {
     }
 
     func jobs() throws -> [EncodedSample] {
-        let sequence = try IDSequenceName("workers")
+        let (sequence, dump) = (try IDSequenceName("workers"), try Key("dump"))
         var queue = QueuePolicy()
         (queue.concurrency, queue.retries) = (4, 5)
         queue.rateLimit = RateLimit(count: 100, period: .seconds(60))
@@ -146,6 +152,8 @@ extension RecordSamples {
                     onFailure: ["/bin/page"], onRecovery: ["/bin/clear"],
                     expectedEvery: .seconds(3600))
             },
+            self.job("with-none") { $0.placement.companion = .nobody },
+            self.job("with-job") { $0.placement.companion = .job(dump) },
             self.job("cluster-alerts") { $0.alertHooks.clusterDelay = .seconds(120) },
             self.job("alert-after") { $0.alertHooks.failureCount = 3 },
             self.job("address") {
@@ -292,6 +300,17 @@ extension RecordSamples {
                 $0.pause = SchedulePause(
                     since: self.time(8), until: self.time(9), note: "maintenance")
                 ($0.trimmedThrough, $0.resumedAt) = (self.time(1), self.time(2))
+            },
+            self.schedule("manual-run") {
+                var run = UnfinishedTick(tick: self.time(2), isManual: true)
+                run.request = ManualRun(tick: self.time(1), arguments: ["-n"], role: .operator)
+                $0.run = run
+                $0.outcomes = [TickOutcome(of: run, .ended(self.tickRunResult(.lost)))]
+            },
+            self.schedule("missed-in-window") {
+                $0.windowPeriod = SchedulePause(since: self.time(1), until: self.time(9), note: "")
+                $0.outcomes = [TickOutcome(self.time(2), .missed(.noHost))]
+                $0.outcomes[0].isInWindow = true
             },
             self.schedule("tick-outcomes") { $0.outcomes = self.tickOutcomes },
             // Long lists use a packed encoding.

@@ -197,7 +197,7 @@ struct SchemaGenerator {
         default:
             let strings = [
                 "string", "duration", "time", "path", "absolute path", "name", "ID",
-                "quoted octal number",
+                "quoted octal number", "job",
             ]
             try #require(strings.contains(type), "\(field.path) has the unknown type '\(type)'")
             return [string]

@@ -160,6 +160,8 @@ def schedules():
     tick = call("GET", "/v1/keys/{key}/next", "yearly")["ticks"][0]["tick"]
     call("POST", "/v1/keys/{key}/run-now", "yearly")
     call("GET", "/v1/keys/{key}/history", "yearly", until=lambda h: any("ended" in t for t in h["ticks"]))
+    call("POST", "/v1/keys/{key}/run-now", "yearly", arguments=True, body={"arguments": ["-n"]})
+    call("GET", "/v1/keys/{key}/history", "yearly", until=lambda h: sum("ended" in t for t in h["ticks"]) > 1)
     call("GET", "/v1/keys/{key}/why", "yearly", at_=tick)
     call("POST", "/v1/keys/{key}/pause", "yearly", for_=60, note="maintenance")
     call("GET", "/v1/timers")

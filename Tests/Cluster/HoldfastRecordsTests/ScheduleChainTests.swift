@@ -60,6 +60,21 @@ struct ScheduleChainTests {
         #expect((reason == nil) == (second == .notDue))
     }
 
+    @Test("C17: A later tick of a dependency does not extend the wait for it")
+    mutating func endOfWait() throws {
+        try self.declare(every: 1000, at: 1)
+        for tick: Int64 in [1000, 2000] {
+            try self.decide(at: tick)
+            let report = Fixture.exitReport(.exited(code: 0), at: (tick + 1) * 1000)
+            try self.apply(.free(nonce: Fixture.nonce(2), report))
+        }
+        var dependent = Fixture.defined()
+        dependent.job?.spec.dependencies = [try Key("k")]
+        let end = dependent.endOfWait(
+            of: Self.time(1500), for: [], record: { [record] _ in record }, at: Self.time(2500))
+        #expect(end == Self.time(1001))
+    }
+
     @Test("C17: The removal of a schedule turns no old success into that of a later tick")
     mutating func removedSchedule() throws {
         try self.declare(every: 1000, at: 1)

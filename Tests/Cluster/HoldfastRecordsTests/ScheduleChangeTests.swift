@@ -8,95 +8,12 @@ struct ScheduleChangeTests {
     private static let a = Fixture.session("a", 1)
     private static let b = Fixture.session("b", 1)
 
-    /// A key record, with a ballot counter that increases with each change.
-    private struct TestRegister {
-        var record: KeyRecord?
-        var counter: UInt64 = 10
-        var nonce: UInt64 = 100
-        var closed: Set<SessionID> = []
-
-        @discardableResult
-        mutating func apply(_ change: KeyRecordChange) -> KeyRecordChange.Refusal? {
-            self.counter += 1
-            let closed = self.closed
-            let result = change.apply(
-                to: self.record, counter: self.counter, isClosed: { closed.contains($0) })
-            switch result {
-            case .write(let record):
-                self.record = record
-                return nil
-            case .keep(let refusal): return refusal
-            case .needsCounter(let above):
-                Issue.record("needs a counter above \(above)")
-                return nil
-            }
-        }
-
-        var state: ScheduleState {
-            guard let state = self.record?.schedule else {
-                Issue.record("no schedule")
-                return ScheduleState(since: Fixture.time(0))
-            }
-            return state
-        }
-
-        mutating func define(_ schedule: JobSchedule, at now: Int64) {
-            self.nonce += 1
-            self.apply(
-                .schedule(
-                    .declare(
-                        JobSpec(command: ["/bin/one"], schedule: schedule),
-                        request: Fixture.nonce(self.nonce), at: Fixture.time(now))))
-        }
-
-        /// Applies a plan in which the ticks at `due`, in milliseconds, are due.
-        @discardableResult
-        mutating func decide(
-            _ due: [Int64], missed: [DueTickDecisionPlan.MissedRange] = [], after: Int64? = nil,
-            by session: SessionID = a
-        ) -> KeyRecordChange.Refusal? {
-            self.nonce += 1
-            let plan = DueTickDecisionPlan(
-                generation: self.record?.job?.generation ?? 0,
-                after: after.map(Fixture.time) ?? self.state.decidedThrough, missed: missed,
-                due: due.map(Fixture.time))
-            return self.apply(
-                .schedule(
-                    .decideTicks(
-                        plan, session: session, nonce: Fixture.nonce(self.nonce),
-                        at: plan.through)))
-        }
-
-        mutating func claim(by session: SessionID = a, at now: Int64) -> KeyRecordChange.Refusal? {
-            self.nonce += 1
-            return self.apply(
-                .claim(
-                    session: session, nonce: Fixture.nonce(self.nonce), at: Fixture.time(now)))
-        }
-
-        mutating func start(at now: Int64) {
-            self.apply(
-                .started(
-                    nonce: self.record?.holder?.nonce ?? Fixture.nonce(0), processID: 7,
-                    at: Fixture.time(now)))
-        }
-
-        mutating func end(
-            _ how: RunOutcome.Termination, _ cause: RunOutcome.Cause = .spontaneous, at now: Int64
-        ) {
-            self.apply(
-                .free(
-                    nonce: self.record?.holder?.nonce ?? Fixture.nonce(0),
-                    Fixture.exitReport(how, cause, at: now, ran: .milliseconds(10))))
-        }
-    }
-
     private static func scheduled(
         overlap: TickOverlapPolicy = .skip, onLost: LostTickPolicy = .skip,
         retries: RetryPolicy = RetryPolicy(), missed: MissedTickPolicy = MissedTickPolicy(),
         keep: UInt32 = 20, at now: Int64 = 1000
-    ) -> TestRegister {
-        var key = TestRegister()
+    ) -> ScheduleRegister {
+        var key = ScheduleRegister()
         var schedule = JobSchedule(.cron(["* * * * *"]), historyLimit: keep)
         schedule.overlap = overlap
         schedule.onLost = onLost
@@ -106,7 +23,7 @@ struct ScheduleChangeTests {
         return key
     }
 
-    private static func outcomes(_ key: TestRegister) -> [String] {
+    private static func outcomes(_ key: ScheduleRegister) -> [String] {
         key.state.outcomes.map { outcome in
             let ticks =
                 outcome.count == 1
@@ -155,7 +72,7 @@ struct ScheduleChangeTests {
 
     @Test("C7: A tick is not claimed during a pause, but is claimed after it")
     func pauseBlocksClaim() {
-        func pause(_ key: inout TestRegister, until end: Int64?) {
+        func pause(_ key: inout ScheduleRegister, until end: Int64?) {
             key.apply(
                 .schedule(
                     .pause(
@@ -278,7 +195,7 @@ struct ScheduleChangeTests {
 
     @Test("Jitter does not count toward the age of a queued tick")
     func queuedWithJitter() {
-        var key = TestRegister()
+        var key = ScheduleRegister()
         var schedule = JobSchedule(.cron(["* * * * *"]), jitter: .seconds(5))
         schedule.overlap = .queue(count: 2, maximumAge: .seconds(3))
         key.define(schedule, at: 1000)
@@ -389,7 +306,7 @@ struct ScheduleChangeTests {
     // MARK: Pauses
 
     private static func pause(
-        _ key: inout TestRegister, until: Int64?, at now: Int64
+        _ key: inout ScheduleRegister, until: Int64?, at now: Int64
     ) -> KeyRecordChange.Refusal? {
         key.nonce += 1
         return key.apply(
@@ -399,7 +316,8 @@ struct ScheduleChangeTests {
                     at: Fixture.time(now))))
     }
 
-    private static func resume(_ key: inout TestRegister, at now: Int64) -> KeyRecordChange.Refusal?
+    private static func resume(_ key: inout ScheduleRegister, at now: Int64) -> KeyRecordChange
+        .Refusal?
     {
         key.nonce += 1
         return key.apply(
@@ -487,7 +405,7 @@ struct ScheduleChangeTests {
 
     // MARK: Loss and retries
 
-    private static func lost(_ policy: LostTickPolicy) -> TestRegister {
+    private static func lost(_ policy: LostTickPolicy) -> ScheduleRegister {
         var key = Self.scheduled(onLost: policy)
         key.decide([2000])
         key.start(at: 2100)

@@ -42,6 +42,35 @@ struct TickCalendarTests {
         #expect(plan.generation == 3)
     }
 
+    @Test(
+        "C7: By default, a tick runs up to an hour late, but less than halfway to the next",
+        arguments: [(86_400, 3600), (600, 299), (60, 30)] as [(Int64, Int64)])
+    func lateTick(period: Int64, lateness: Int64) throws {
+        var schedule = JobSchedule(.every(.seconds(period), anchor: Fixture.time(0)))
+        let last = period + lateness
+        #expect(try Self.plan(schedule, decided: 1, at: last)?.due.count == 1)
+        #expect(try Self.plan(schedule, decided: 1, at: last + 1)?.due == [])
+        schedule.acceptsMisses = true
+        #expect(try Self.plan(schedule, decided: 1, at: period + 31)?.due == [])
+    }
+
+    @Test("C17: The lateness of a tick counts from the end of its dependency's run")
+    func latenessAfterWait() throws {
+        let calendar = try Self.calendar(JobSchedule(.cron(["@daily"])))
+        let deadline = calendar.deadline(
+            of: Fixture.time(86_400_000), in: Self.state(decided: 1),
+            waitedUntil: Fixture.time(100_000_000))
+        #expect(deadline == Fixture.time(103_600_000))
+    }
+
+    @Test("C7: No tick starts late after the end of 'between'")
+    func lateTickAfterDailyWindow() throws {
+        let schedule = JobSchedule(
+            .cron(["0 1 * * *"]), dailyWindow: .init(startSecond: 3600, endSecond: 4200))
+        #expect(try Self.plan(schedule, decided: 1, at: 4190)?.due.count == 1)
+        #expect(try Self.plan(schedule, decided: 1, at: 4210)?.due == [])
+    }
+
     @Test("The newest of several due ticks runs, and the earlier ones are missed")
     func newestTickRuns() throws {
         let plan = try #require(try Self.plan(Self.everySecond, decided: 10, at: 20))
@@ -51,7 +80,8 @@ struct TickCalendarTests {
 
     @Test("'missed: none' skips a tick that is later than a failover could explain")
     func missedNone() throws {
-        let hourly = JobSchedule(.cron(["0 * * * *"]))
+        var hourly = JobSchedule(.cron(["0 * * * *"]))
+        hourly.acceptsMisses = true
         let plan = try #require(try Self.plan(hourly, decided: 0, at: 3600 + 31))
         #expect(plan.due.isEmpty)
         #expect(plan.missed.map(\.count) == [1])

@@ -28,7 +28,7 @@ extension APIServiceContext {
         guard case .window = change, self.node.cache.host(earlierThan: "1.0.0-rc4") != nil else {
             return self.node.request(.change(key, change), completion)
         }
-        self.request(change, of: key, unless: { $0.window == nil }, completion)
+        self.request(change, of: key, skipsIf: { $0.window == nil }, completion)
     }
 
     /// Requests the pause of a schedule or a queue, as its parameters ask.
@@ -39,14 +39,15 @@ extension APIServiceContext {
         if request[.inWindow] {
             self.request(try self.opening(.pause(pause)), of: key, completion)
         } else if request[.keepsLongerPause] {
-            self.request(own, of: key, unless: { $0.ownPause?.outlasts(pause) == true }, completion)
+            self.request(
+                own, of: key, skipsIf: { $0.ownPause?.outlasts(pause) == true }, completion)
         } else {
             self.request(own, of: key, completion)
         }
     }
 
     private func request(
-        _ change: RequestedJobChange, of key: Key, unless isDone: @escaping (KeyRecord) -> Bool,
+        _ change: RequestedJobChange, of key: Key, skipsIf isDone: @escaping (KeyRecord) -> Bool,
         _ completion: @escaping (NodeResponse) -> Void
     ) {
         self.node.request(.read(key)) { response in

@@ -212,7 +212,8 @@ extension JobService {
         }
         let defaultLines = filter.isRestrictive ? LogQuery.allLines : AnyParameter.defaultLogLines
         let query = LogQuery(
-            lines: request[.lines] ?? defaultLines, follow: request[.followLogs],
+            lines: request[.lines] ?? defaultLines,
+            follow: request[.followLogs] && !filter.followsUntilExit,
             host: request[.logHost], filter: filter)
         request.withRedactionPolicy { redaction in
             body(query) { user in

@@ -89,7 +89,8 @@ extension ScheduleTickDocumentBuilder {
                     ? "its shell line would ignore them"
                     : "they would replace the default command of its image",
                 next: hasCommand
-                    ? "put \"$@\" into the line where they belong, and apply the job; nothing was run"
+                    ? "put \"$@\" into the line where they belong, outside of functions and before any "
+                        + "'set --', 'shift' or here-document, and apply the job; nothing was run"
                     : "give the job a 'command', and apply it; nothing was run", exit: .badData)
         }
         guard self.state.held == nil else {
@@ -99,6 +100,20 @@ extension ScheduleTickDocumentBuilder {
                 next: "check its work, and run 'holdfast acknowledge \(shell: self.key)'",
                 exit: .negative)
         }
+        let run = try self.request(at: time, arguments: arguments, as: role)
+        guard run.isBackfill, self.record.holder == nil, !self.record.canStart(at: self.now),
+            self.state.run?.lastResult != nil
+        else { return run }
+        throw APIFailure(
+            status: 409, summary: "cannot run '\(self.key)'",
+            why: "a tick has failed, and its retry waits for the end of the pause",
+            next: "let it finish with 'holdfast resume \(shell: self.key)', or replace it with "
+                + "'holdfast run-now \(shell: self.key) --wait'", exit: .negative)
+    }
+
+    private func request(at time: String?, arguments: [String], as role: JobRole)
+        throws(APIFailure) -> ManualRun
+    {
         guard let time else { return ManualRun(arguments: arguments, role: role) }
         guard let calendar = self.calendar else {
             throw ScheduleService.missingCalendarError(self.key)

@@ -418,7 +418,7 @@ struct ScheduleTickDocumentBuilder {
 
     private var pendingReason: String {
         self.record.canStart(at: self.now)
-            ? self.obstacle.map { "waiting, because \($0)" }
+            ? self.obstacle.map { "due: \($0)" }
                 ?? "waiting for a host or for the next attempt"
             : "waiting for the pause to end"
     }

@@ -12,7 +12,6 @@ extension DashboardPage {
         package var silence: SilenceDocument?
         package var timer: ScheduledJobDocument?
         package var nextTicks: [UpcomingTickList.Tick] = []
-        /// The retained ticks, oldest first.
         /// The latest ticks that failed or did not run, newest first.
         package var openTicks: [ScheduleTickDocument] = []
         /// The definition in the syntax of a jobs file, if the client may see it.

@@ -361,7 +361,7 @@ extension Node {
             return
         }
         let waitedUntil = cached.record.endOfWait(
-            for: unmet, record: { self.learner.keys[$0]?.record }, at: now)
+            of: due.through, for: unmet, record: { self.learner.keys[$0]?.record }, at: now)
         var plan =
             waitedUntil.flatMap {
                 calendar.plan(for: state, generation: job.generation, at: now, waitedUntil: $0)

@@ -50,8 +50,8 @@ package struct UnmetDependency: Hashable, Sendable {
         case .tickInProgress: "waiting for the latest tick of \(self.key) to succeed"
         case .tickFailed: "waiting for \(self.key), whose latest tick did not succeed"
         case .hostIsDown(let host):
-            "waiting for host \(host), on which \(self.key) has run; to move both, run "
-                + "'holdfast run-now \(shell: self.key)'"
+            "waiting for host \(host), on which \(self.key) has run; to move both, repeat "
+                + "its tick with 'holdfast run-now \(shell: self.key) --at TIME'"
         case .stopped: "waiting for \(self.key), which is stopped"
         case .failed: "waiting for \(self.key), which has failed"
         case .missing: "waiting for \(self.key), which does not exist"
@@ -148,13 +148,14 @@ extension KeyRecord {
 
     /// Returns until when a due tick has waited for the runs of its scheduled dependencies (C17).
     ///
-    /// That is `now` while one of them is due or running.
+    /// That is `now` while one of them is due or running. The runs of their later ticks do not count.
     package func endOfWait(
-        for unmet: [UnmetDependency], record: (Key) -> KeyRecord?, at now: WallTime
+        of tick: WallTime, for unmet: [UnmetDependency], record: (Key) -> KeyRecord?,
+        at now: WallTime
     ) -> WallTime? {
         guard !unmet.contains(where: { $0.reason == .tickInProgress }) else { return now }
         return (self.job?.spec.dependencies ?? []).compactMap {
-            record($0)?.schedule?.lastRun?.endedAt
+            record($0)?.schedule?.lastRun(through: tick)?.endedAt
         }.max()
     }
 

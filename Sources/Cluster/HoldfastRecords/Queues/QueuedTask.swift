@@ -75,9 +75,9 @@ package struct QueuedTask: StoredRecord, Hashable, Sendable {
     package var isStaged = false
     /// The dependencies whose success the dispatcher has yet to record (C28).
     package var dependencies: [TaskDependency] = []
-    /// The encoded task that `queue add --again` has added during a run, which replaces this one once
+    /// The task that `queue add --again` has added during a run, which replaces this one once
     /// it is done or has failed.
-    package private(set) var successor: [UInt8]?
+    @Indirect package private(set) var successor: QueuedTask?
     /// The fields of a later release, which a rewrite keeps.
     var unknownFields = UnknownFields()
 
@@ -151,7 +151,7 @@ package struct QueuedTask: StoredRecord, Hashable, Sendable {
                 next.phase = .failed
             }
         }
-        return self.successor.flatMap { try? QueuedTask(bytes: $0).replacing(ended: next) } ?? next
+        return self.successor?.replacing(ended: next) ?? next
     }
 
     /// Returns the task's state after `queue retry`: due now, with its retry counts reset.
@@ -177,7 +177,7 @@ package struct QueuedTask: StoredRecord, Hashable, Sendable {
             return self.replacing(ended: earlier)
         }
         var next = earlier
-        next.successor = self.bytes
+        next.successor = self
         return next
     }
 
@@ -272,8 +272,15 @@ package struct QueuedTask: StoredRecord, Hashable, Sendable {
                 }, limit: TaskDependency.limit), default: [], get: { $0.dependencies },
             set: { $0.dependencies = $1 }),
         .init(
-            2, .list(of: .integer(), limit: Self.byteLimit), get: { $0.successor },
-            set: { $0.successor = $1 }),
+            2,
+            ByteCodec<QueuedTask> {
+                $0.write($1.bytes)
+            } read: { (r) throws(WireFormatError) in
+                // A successor has none of its own, which bounds the recursion.
+                try QueuedTask(
+                    bytes: try r.blob(limit: Self.byteLimit),
+                    fields: Array(Self.trailingFields.prefix(1)))
+            }, get: { $0.successor }, set: { $0.successor = $1 }),
     ]
 
     package var bytes: [UInt8] {
@@ -311,6 +318,10 @@ package struct QueuedTask: StoredRecord, Hashable, Sendable {
     }
 
     package init(bytes: [UInt8]) throws(WireFormatError) {
+        try self.init(bytes: bytes, fields: Self.trailingFields)
+    }
+
+    private init(bytes: [UInt8], fields: [OptionalFieldCodec<Self>]) throws(WireFormatError) {
         var input = ByteReader(bytes)
         guard try input.byte() == Self.format else { throw .unknown }
         self.init(
@@ -343,7 +354,7 @@ package struct QueuedTask: StoredRecord, Hashable, Sendable {
         case 16: (self.phase, self.isHeldByRecovery) = (.held, true)
         default: throw .unknown
         }
-        self = try input.read(trailing: Self.trailingFields, into: self)
+        self = try input.read(trailing: fields, into: self)
         self.unknownFields = try input.finishWithUnknownFields()
     }
 }

@@ -27,7 +27,7 @@ extension JobSelection {
         where self.windowKeys.contains(key) && self.statuses[key].flatMap(cause) == .user {
             Output.error(
                 TerminalSanitizer.sanitize(
-                    "note: '\(key)' stays \(state) until 'holdfast \(verb) \(shell: key)'"))
+                    "note: '\(key)' stays \(state) until 'holdfast \(shell: verb) \(shell: key)'"))
         }
     }
 }

@@ -63,9 +63,11 @@ struct StartCommand: ParsableCommand {
                 try results[key]?.get()
                 ?? client.start(
                     key, "start", self.waitOptions, with: request(key))
-            // A job that was idle, or had failed before the window, does not start.
+            if windowKeys.contains(key) { client.noteInterruptedTick(of: document) }
+            // A job that is paused, was idle, or had failed before the window, does not start.
             if windowKeys.contains(key),
                 document.desiredState != .running || [.failed, .finished].contains(document.phase)
+                    || document.pausedBy != nil
             {
                 if self.waitOptions.json { try Output.json(document) }
                 return

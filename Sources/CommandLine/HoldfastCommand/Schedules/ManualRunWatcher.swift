@@ -64,11 +64,14 @@ struct ManualRunWatcher {
         else { return }
         // An attempt can begin and end between two polls.
         var filter = JobLogReadOptions(runs: (self.shownToken.map { $0 + 1 } ?? token)...token)
+        if self.shownToken == nil, tick.attempts ?? 1 > 1, let time = Timestamp.parse(tick.tick) {
+            (filter.runs, filter.since) = (0...token, time)
+        }
         filter.followsUntilExit = tick.outcome == .running
         (self.shownToken, self.pollInterval) = (token, .milliseconds(5))
         let escaper = Mutex(OutputEscaper())
         do {
-            try LogSelection(follow: filter.followsUntilExit, filter: filter).read(
+            try LogSelection(filter: filter).read(
                 self.key, with: self.client
             ) { chunk in
                 if let reason = chunk.missing {

@@ -188,6 +188,19 @@ extension HoldfastClient {
         Output.error(TerminalSanitizer.sanitize("note: '\(key)' did not run for \(text)"))
     }
 
+    /// Prints a note if a stop has cut the job's last tick short, and nothing has repeated that tick.
+    func noteInterruptedTick(of job: KeyDocument) {
+        guard job.timeZone != nil, job.last?.cause == .stopped,
+            let tick = try? self.send(EndpointRequest(.tickHistory, job.key)).ticks
+                .last(where: { $0.cause == .stopped && !$0.isManual }),
+            tick.token == job.last?.token
+        else { return }
+        Output.error(
+            TerminalSanitizer.sanitize(
+                "note: the last run of '\(job.key)' was stopped before its end; to repeat it, run "
+                    + "'holdfast run-now \(shell: job.key) --at \(shell: tick.tick)'"))
+    }
+
     /// Changes the schedule of `key`, or returns `nil` if `key` is a queue.
     ///
     /// A failed lookup is ignored, so that the user sees the error of the change itself.

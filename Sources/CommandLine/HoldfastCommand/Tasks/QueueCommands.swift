@@ -538,6 +538,7 @@ extension TaskDocument {
                 + (self.again == true ? "; runs again afterward" : "")
         }
         var notes = self.runs.suffix(1).map(Formatting.outcome)
+        if self.again == true { notes.append("runs again afterward") }
         if self.recovered == true { notes.append("may have run before the recovery") }
         if let text = self.dependencyText { notes.append(text) }
         if let due, let time = Timestamp.parse(due), time > Formatting.now {

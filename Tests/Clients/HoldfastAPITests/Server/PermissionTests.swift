@@ -47,6 +47,7 @@ struct PermissionTests {
         "POST /v1/keys/k/reload", "POST /v1/keys/k/signal?signal=HUP", "POST /v1/keys/k/attach",
         "POST /v1/keys/k/freeze?duration=1", "POST /v1/keys/k/thaw",
         #"POST /v1/prerequisites {"jobs":[]}"#,
+        #"POST /v1/keys/k/run-now?arguments=1 {"arguments":["a"]}"#,
         "POST /v1/keys/k/run-now", "POST /v1/keys/k/pause", "POST /v1/keys/k/resume",
         "POST /v1/keys/k/acknowledge", "DELETE /v1/keys/k", #"POST /v1/delete {"keys":["k"]}"#,
         "PUT /v1/keys/k/silence?for=1", "DELETE /v1/keys/k/silence", "POST /v1/keys/k/test-alert",

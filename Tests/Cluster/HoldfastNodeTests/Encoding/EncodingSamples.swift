@@ -175,6 +175,14 @@ enum EncodingSamples {
             .stopTemplateKey(JobSpec(command: ["worker"]), request: nonce),
             .pauseQueue(SchedulePause(since: time, until: time, note: "why"), request: nonce),
             .pauseQueue(nil, request: nonce),
+            .window(
+                .pause(SchedulePause(since: time, until: nil, note: "why")), request: nonce,
+                at: time),
+            .window(.resume, request: nonce, at: time), .window(.stop, request: nonce, at: time),
+            .window(.start, request: nonce, at: time),
+            .joiningWindow(
+                .declare(JobSpec(command: ["worker"]), request: nonce),
+                SchedulePause(since: time, until: time, note: "")),
             .lock(.acquire(lockQueueEntry, permits: 512, waits: true)),
             .lock(.acquire(lockQueueEntry, permits: 1, waits: false)),
             .lock(.release(nonce, of: session, at: time)),

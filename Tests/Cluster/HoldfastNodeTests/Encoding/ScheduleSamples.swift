@@ -81,6 +81,8 @@ enum ScheduleSamples {
                 DueTickDecisionPlan(generation: 0, after: now, missed: [], due: []),
                 session: EncodingSamples.session, nonce: nonce, at: now),
             .runNow(request: nonce, at: now),
+            .runNow(request: nonce, at: now, ManualRun(tick: now, isBackfill: true)),
+            .runNow(request: nonce, at: now, ManualRun(arguments: ["-n", ""], role: .operator)),
             .pause(until: now, note: "for the move", request: nonce, at: now),
             .pause(until: nil, note: "", request: nonce, at: now), .resume(request: nonce, at: now),
             .acknowledge(again: true, request: nonce, at: now),

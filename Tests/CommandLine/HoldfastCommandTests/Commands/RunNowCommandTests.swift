@@ -32,12 +32,18 @@ struct RunNowCommandTests {
             let waiting = try TestProcess(
                 [CommandOutput.programDirectory + "/holdfast"] + arguments
                     + ["--socket", server.socket])
-            try server.waitUntil("two polls") { _ in server.requests(to: .explainTick).count >= 2 }
+            try server.waitUntil("a poll") { _ in !server.requests(to: .explainTick).isEmpty }
             try server.call(EndpointRequest(.stopJob, "k").with(.wait, .seconds(30)))
             let stopped = waiting.waitForExit()
             #expect(stopped.status != 0 && stopped.errorOutput.contains("stopped"), "\(stopped)")
 
             try server.call(EndpointRequest(.startJob, "k"))
+            try server.apply(
+                ["short"],
+                #"{"shell":"echo hello; sleep 0.3","schedule":{"cron":"@yearly"}}"#)
+            let short = try CommandOutput.runCLI(
+                ["run-now", "short", "--wait", "--timeout", "30s"], socket: server.socket)
+            #expect(short.status == 0 && short.errorOutput == "hello\n", "\(short)")
             let late = try CommandOutput.runCLI(
                 arguments + ["--timeout", "300ms"], socket: server.socket)
             #expect(late.status == 75 && late.errorOutput.contains("history k"), "\(late)")

@@ -176,7 +176,8 @@ extension Simulation {
     func waitsForDependency(_ key: Key, _ record: KeyRecord, tick: WallTime?) -> Bool {
         let unmet = record.unmetDependencies(
             forTick: tick, record: self.chosen, calendar: self.calendar, isClosed: { _ in false })
-        let end = record.endOfWait(for: unmet, record: self.chosen, at: self.clusterTime)
+        let end = record.endOfWait(
+            of: tick ?? self.clusterTime, for: unmet, record: self.chosen, at: self.clusterTime)
         return !unmet.isEmpty || self.clusterTime.milliseconds - (end?.milliseconds ?? 0) < 8000
     }
 }
