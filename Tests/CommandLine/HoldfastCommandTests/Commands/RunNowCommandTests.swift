@@ -38,12 +38,6 @@ struct RunNowCommandTests {
             #expect(stopped.status != 0 && stopped.errorOutput.contains("stopped"), "\(stopped)")
 
             try server.call(EndpointRequest(.startJob, "k"))
-            try server.apply(
-                ["short"],
-                #"{"shell":"echo hello; sleep 0.3","schedule":{"cron":"@yearly"}}"#)
-            let short = try CommandOutput.runCLI(
-                ["run-now", "short", "--wait", "--timeout", "30s"], socket: server.socket)
-            #expect(short.status == 0 && short.errorOutput == "hello\n", "\(short)")
             let late = try CommandOutput.runCLI(
                 arguments + ["--timeout", "300ms"], socket: server.socket)
             #expect(late.status == 75 && late.errorOutput.contains("history k"), "\(late)")

@@ -69,7 +69,7 @@ extension EndToEndTests {
                     MonotonicClock.sleep(Double(due - 1 - time(nil)))
                     try Self.whileBusy(cluster) {}
                 case .tasks:
-                    try cluster.apply("  q: {queue: {concurrency: \(Self.count)}}")
+                    try cluster.apply("  q: {queue: {concurrency: 256}}")
                     try cluster.expectCommand(
                         "holdfast pause q && for n in $(seq \(Self.count)); do holdfast queue add q "
                             + "-- sh -c \"echo $n >> \(cluster.scratch.path)/ran\" || exit; done")

@@ -63,7 +63,7 @@ extension EndToEndTests {
                     UITests.script(
                         #"""
                         tick=$(get 'job?key=job' | grep -A3 run-tick | grep -om1 'name="detail" value="[^"]*' | cut -d '"' -f 4)
-                        press run-tick job "$tick"
+                        press run-tick job "$(echo "$tick" | sed 's/+/%2B/')"
                         """#), prints: "Requested a run")
                 try cluster.retryUntilSuccess("sort ticks | uniq -d | grep .", within: 20)
             }
@@ -103,7 +103,7 @@ extension EndToEndTests {
                 try cluster.expectCommand(
                     "holdfast stop old && holdfast pause broken && holdfast pause '*' "
                         + "&& holdfast whereis web && holdfast stop '*'")
-                try cluster.apply(jobs + "  new: {shell: id -g, schedule: '@yearly'}")
+                try cluster.apply("  new: {shell: id -g, schedule: '@yearly'}")
                 try cluster.hosts[0].restartAgent()
                 try cluster.waitUntilServing()
                 try cluster.expectCommand("holdfast status; true", prints: "window")
