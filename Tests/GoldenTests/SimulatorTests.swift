@@ -51,6 +51,7 @@ struct SimulatorTests {
         case .servers: ([1], [\.lockGrants])
         case .drains: ([1, 3], [\.powerCuts, \.launches, \.taskRuns])
         case .pools: ([1], [\.hooksAndProbes, \.launches])
+        case .sets: ([2], [\.deployments])
         case .deployments: ([2], [\.deployments, \.agentCrashes])
         case .addresses: ([3], [\.linkFlaps, \.launches])
         case .durations: ([1], [\.reconfigurations, \.isolations, \.agentCrashes])

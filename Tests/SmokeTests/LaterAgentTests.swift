@@ -32,13 +32,11 @@ struct LaterAgentTests {
                 prints: "web", "unknown")
             try cluster.expectCommand(
                 "\(later) values holdfast kv put a 2", status: 1, prints: "was not changed")
-            for words in ["whereis web", "apply jobs.yaml", "lock name -- true"] {
+            for words in ["whereis web", "apply jobs.yaml", "diff jobs.yaml", "lock name -- true"] {
                 try cluster.expectCommand("\(later) fields holdfast \(words)")
             }
-            for words in ["get web", "diff jobs.yaml"] {
-                try cluster.expectCommand(
-                    "\(later) fields holdfast \(words)", status: 69, prints: "upgrade it")
-            }
+            try cluster.expectCommand(
+                "\(later) fields holdfast get web", status: 69, prints: "upgrade it")
             try cluster.expectCommand(
                 "\(later) fields holdfast get web -o json", prints: "added_later")
         }

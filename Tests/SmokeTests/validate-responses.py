@@ -96,6 +96,8 @@ def membership():
     # The host fails during this run, so that there is a lost tick to acknowledge later.
     doomed = {"command": ["/bin/sleep", "600"], "hosts": {"require": {"host": "h3"}},
               "schedule": {"cron": "@yearly", "on_lost": "hold"}}
+    plan = {"jobs": [{"key": "doomed", "job": doomed, "set": "s"}], "sets": {"adopt": ["none"]}}
+    call("PUT", "/v1/jobs", body=plan, dry_run=True, until=lambda p: p["jobs"] and "refusal" in p)
     call("PUT", "/v1/jobs", body={"jobs": [{"key": "doomed", "job": doomed}]})
     call("POST", "/v1/keys/{key}/run-now", "doomed")
     call("GET", "/v1/keys/{key}", "doomed", until=lambda key: key["state"] == "running")

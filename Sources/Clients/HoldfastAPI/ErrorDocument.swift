@@ -15,6 +15,8 @@ package struct ErrorDocument: Codable, Hashable, Sendable {
     package var hint: String
     /// The exit status with which the CLI reports this error.
     package var exit: Int32
+    /// The options of `holdfast apply` that the hint recommends.
+    package var options: [String]?
 
     package init(code: ErrorCode? = nil, message: String, cause: String, hint: String, exit: Int32)
     {
@@ -27,7 +29,7 @@ package struct ErrorDocument: Codable, Hashable, Sendable {
 
     enum CodingKeys: String, CodingKey {
         case message = "error"
-        case code, cause, hint, exit
+        case code, cause, hint, exit, options
     }
 }
 

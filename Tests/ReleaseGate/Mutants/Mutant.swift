@@ -680,6 +680,36 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c17ChainStaysOnHost
     /// A run with an operator's arguments has the rights of its job.
     case g24ArgumentsLimitRights
+    /// New jobs start before the dropped ones are deleted.
+    case c41DeletionComesFirst
+    /// New jobs start before the dropped ones have exited.
+    case c41ExitIsAwaited
+    /// Dropped jobs are deleted before the migrations have succeeded.
+    case c41MigrationComesFirst
+    /// A deployment that prunes can be superseded.
+    case c41PruningIsProtected
+    /// A plan overlooks the jobs that are only staged for its sets.
+    case c41StagedCreationIsMember
+    /// A deployment is planned while an earlier one is staging.
+    case c41PlanAwaitsStaging
+    /// A plan trusts a cache that has missed marks.
+    case c41CacheCatchesUp
+    /// `undo` revives a job beside its successor.
+    case c37SuccessorIsFound
+    /// A request changes another set's job.
+    case c41OwnerIsChecked
+    /// An uncommitted mark moves its job to another set.
+    case c41OnlyCommitMovesSet
+    /// A request without `prune` is not refused for its dropped jobs.
+    case c41SetIsExact
+    /// A revert leaves out a dropped job that has never worked.
+    case c41DroppedJobReturns
+    /// A stopped job is dropped for a new one.
+    case c41SuspensionIsKept
+    /// A finished job runs again under a new name.
+    case c41WorkIsNotRenamed
+    /// Any change of its settings repeats a finished job.
+    case c35SuccessOutlastsSettings
     /// A tick is decided although a pause of the job was chosen before it.
     case c7PauseHolds
     /// A newly applied schedule fires ticks from before it was applied.

@@ -3,10 +3,29 @@ import HoldfastNode
 import HoldfastRecords
 import HoldfastSimulation
 
-/// The mutants of deployments (C25, C32 to C37).
+/// The mutants of deployments (C25, C32 to C37, C41).
 extension MutationTest {
     static let deploymentTests: [MutationTest] =
-        Self.simulatedDeployments + Self.scriptedDeployments + Self.deploymentSteps
+        Self.simulatedDeployments + Self.scriptedDeployments + Self.deploymentSteps + Self.setTests
+
+    private static let setTests: [MutationTest] =
+        ([
+            (.c41DeletionComesFirst, [.droppedJobEndsFirst]),
+            (.c41ExitIsAwaited, [.droppedJobEndsFirst]),
+            (.c41MigrationComesFirst, [.droppedJobEndsFirst]),
+            (.c41PruningIsProtected, [.droppedJobEndsFirst]),
+            (.c41StagedCreationIsMember, [.droppedJobEndsFirst, .setIsExact]),
+            (.c41PlanAwaitsStaging, [.droppedJobEndsFirst, .setIsExact]),
+            (.c41CacheCatchesUp, [.droppedJobEndsFirst, .setIsExact]),
+            (.c37SuccessorIsFound, [.droppedJobEndsFirst]),
+            (.c41OwnerIsChecked, [.setsAreSeparate, .droppedJobEndsFirst]),
+            (.c41OnlyCommitMovesSet, [.refusalChangesNothing]),
+            (.c41SetIsExact, [.setIsExact]),
+            (.c41DroppedJobReturns, [.setIsExact]),
+            (.c41SuspensionIsKept, [.workIsNotRepeated]),
+            (.c41WorkIsNotRenamed, [.workIsNotRepeated]),
+            (.c35SuccessOutlastsSettings, [.workIsNotRepeated]),
+        ] as [(Mutant, Set<Violation.Rule>)]).map { Self.randomized(.sets, $0, violates: $1) }
 
     private static let simulatedDeployments: [MutationTest] =
         ([

@@ -75,6 +75,7 @@ package struct Simulation: Sendable {
     var controllers = ControllerWorkload()
     var templates = TemplateWorkload()
     var deployments = DeploymentWorkload()
+    var sets = SetWorkload()
     var resource: SimulatedResource
     var membershipOperator = SimulatedOperator()
     var recovery = SimulatedRecoveryOperator()
@@ -114,6 +115,7 @@ package struct Simulation: Sendable {
         if settings.hasPools, settings.hasTemplate {
             self.checker.supervision.pool = PoolCheckerState(isCalm: settings.isCalm)
         }
+        self.checker.deployments.isEnabled = settings.hasSets
         if settings.hasDeployments {
             let time: Duration = settings.seed % 4 == 2 ? .seconds(5) : .seconds(1)
             (self.checker.deployments.isEnabled, self.checker.deployments.isCalm) = (
@@ -194,6 +196,7 @@ package struct Simulation: Sendable {
             self.requireEndedMoves()
             self.requireClosedWindows()
             self.requireEndedDeployments()
+            self.requireExactSet()
             self.requireConvergence()
             self.requireAnnouncedAddresses()
             self.requireEndedBindingsDeleted()

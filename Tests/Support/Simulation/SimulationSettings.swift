@@ -66,6 +66,8 @@ package struct SimulationSettings: Sendable {
     package var hasDepartures = false
     /// Whether clients deploy, roll back and restart an application.
     package var hasDeployments = false
+    /// Whether clients rename, move and undo the jobs of sets.
+    package var hasSets = false
     /// Whether jobs have floating addresses, on links that fail.
     package var hasAddresses = false
     /// Whether the jobs are instances of one template, which need its turn to move (C32).

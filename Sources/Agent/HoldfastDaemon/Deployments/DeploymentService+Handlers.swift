@@ -8,14 +8,46 @@ extension DeploymentService {
     /// Registers the handlers that start and report deployments.
     ///
     /// `policy` decides which users and groups an operator may choose for a job.
-    func register(with router: Router, _ admission: WriteAdmission, policy: HostJobLaunchPolicy) {
+    func register(
+        with router: Router, _ admission: WriteAdmission, policy: HostJobLaunchPolicy,
+        prerequisites: PrerequisiteService
+    ) {
         router.handle(.applyJobs) { request in
             let (role, rights) = (request.role, PrivilegeEscalationCheck(for: request, policy))
             let isFree = self.node.cache.isFreeSequence
             request.decode(inBackground: true) { body in
-                try Self.request(body, as: role, rights, isFree)
+                let batch = try Self.request(body, as: role, isFree)
+                try rights.check(batch.definitions)
+                if batch.isLast, batch.continues == nil,
+                    batch.sets?.declared.count ?? 0 > body.jobs.count
+                {
+                    throw APIFailure.invalidBody("sets.keys", "it has a key that no batch defines")
+                }
+                return batch
             } then: {
-                self.admit(self.keepingStoredDefaults($0), for: request, admission)
+                self.admit(
+                    self.keepingStoredDefaults($0), for: request, admission, asking: prerequisites)
+            }
+        }
+        router.handle(.planJobs) { request in
+            let (role, rights) = (request.role, PrivilegeEscalationCheck(for: request, policy))
+            let (isFree, mayWrite) = (
+                self.node.cache.isFreeSequence, request.access.mayWrite(request.peer)
+            )
+            request.decode(inBackground: true) { body -> (DeploymentRequest, APIFailure?) in
+                let batch = try Self.request(body, as: role, isFree)
+                do throws(APIFailure) {
+                    if mayWrite { try rights.check(batch.definitions) }
+                    return (batch, nil)
+                } catch {
+                    return (batch, error)
+                }
+            } then: { batch, denial in
+                request.withRedactionPolicy {
+                    self.plan(
+                        self.keepingStoredDefaults(batch), denial: denial, for: request, $0,
+                        asking: mayWrite ? prerequisites : nil)
+                }
             }
         }
         router.handle(.undoJobs) { request in
@@ -67,7 +99,8 @@ extension DeploymentService {
 
     private func admit<Body>(
         _ deployment: DeploymentRequest,
-        for request: APIRequest<Body, ApplyResult>, _ admission: WriteAdmission
+        for request: APIRequest<Body, ApplyResult>, _ admission: WriteAdmission,
+        asking hosts: PrerequisiteService? = nil
     ) {
         let defined = deployment.jobs.filter { $0.target.action == .define }.map(\.key)
         admission.admit(
@@ -76,7 +109,7 @@ extension DeploymentService {
             // A request whose client has given up must not win over a newer one.
             guard request.isActive else { return }
             request.cancelOnDisconnect(
-                self.deploy(deployment, auditor: request.auditor, request.reply))
+                self.deploy(deployment, asking: hosts, auditor: request.auditor, request.reply))
         }
     }
 
@@ -100,7 +133,7 @@ extension DeploymentService {
     }
 
     private static func request(
-        _ body: ApplyRequest, as role: JobRole, _ rights: PrivilegeEscalationCheck,
+        _ body: ApplyRequest, as role: JobRole,
         _ isFree: (IDSequenceName) -> Bool
     )
         throws(APIFailure) -> DeploymentRequest
@@ -110,7 +143,15 @@ extension DeploymentService {
             specs[index].1.role = role
             specs[index].1.settleSequenceKind(isFree: isFree)
         }
-        try rights.check(specs)
+        var defaultSet: String?
+        if let names = body.sets?.names, !names.isEmpty, !body.jobs.isEmpty,
+            body.jobs.contains(where: { $0.set == nil })
+        {
+            guard names.count == 1 else {
+                throw .invalidBody("jobs", "with several sets, each job must name its own")
+            }
+            defaultSet = names[0]
+        }
         var jobs: [DeploymentRequest.Job] = []
         for (index, job) in body.jobs.enumerated() {
             if let why = job.set.flatMap(JobRevisionInfo.validationError(forSet:)) {
@@ -118,7 +159,9 @@ extension DeploymentService {
             }
             let (key, spec) = specs[index]
             jobs.append(
-                .init(key, DeploymentTarget(spec, set: job.set), ifRevision: job.ifRevision))
+                .init(
+                    key, DeploymentTarget(spec, set: job.set ?? defaultSet),
+                    ifRevision: job.ifRevision))
         }
         let (pruned, defined) = (body.prune ?? [], Set(specs.map(\.0)))
         for (index, key) in try JobService.keys(pruned.map(\.key), in: "prune", field: ".key")
@@ -134,7 +177,40 @@ extension DeploymentService {
         }
         var request = Self.request(try Self.options(body.options, .apply, as: role), jobs)
         (request.continues, request.isLast) = (body.deployment, body.more != true)
+        if let sets = body.sets { request.sets = try Self.sets(sets, of: request) }
         return request
+    }
+
+    private static func sets(_ body: ApplyRequest.Sets, of request: DeploymentRequest)
+        throws(APIFailure) -> JobSets
+    {
+        func keys(_ names: [String]?, _ field: String) throws(APIFailure) -> Set<Key> {
+            let keys = (names ?? []).compactMap { try? Key($0) }
+            guard keys.count == names?.count ?? 0 else {
+                throw .invalidBody("sets.\(field)", "one of the keys is invalid")
+            }
+            return Set(keys)
+        }
+        guard body.keys != nil || request.isLast && request.continues == nil else {
+            throw .invalidBody("sets.keys", "each of several batches must list the keys of all")
+        }
+        let (names, adopted) = (body.names ?? [], body.adopt ?? [])
+        if let why = (names + adopted).lazy.compactMap(JobRevisionInfo.validationError(forSet:))
+            .first
+        {
+            throw .invalidBody("sets", why)
+        }
+        var sets = JobSets(
+            names + request.jobs.compactMap(\.target.set),
+            declaring: try keys(body.keys, "keys").union(request.definitions.map(\.0)))
+        guard adopted.isEmpty || !sets.names.isEmpty else {
+            throw .invalidBody("sets.adopt", "the request has no set that could adopt another")
+        }
+        (sets.adopted, sets.counted) = (
+            Set(adopted.map { ByteEqualString($0) }), try keys(body.counted, "counted")
+        )
+        (sets.prunes, sets.overrides) = (body.prune == true, body.overrides == true)
+        return sets
     }
 
     private static func keys(_ names: [String]) throws(APIFailure) -> [Key] {
@@ -164,5 +240,12 @@ extension DeploymentService {
             options.minimumHealthyTime = time
         }
         return options
+    }
+
+}
+
+extension DeploymentRequest {
+    fileprivate var definitions: [(Key, JobSpec)] {
+        self.jobs.compactMap { job in job.target.spec.map { (job.key, $0) } }
     }
 }

@@ -21,25 +21,11 @@ final class DeploymentService {
     /// Checks the definitions of one batch against the cluster, and stages it.
     @discardableResult
     func deploy(
-        _ request: DeploymentRequest, auditor: Auditor = .disabled,
+        _ request: DeploymentRequest, asking hosts: PrerequisiteService? = nil,
+        auditor: Auditor = .disabled,
         _ completion: @escaping ReplyHandler<ApplyResult>
     ) -> Cancellation {
-        let jobs = request.jobs.compactMap { job -> (Key, JobSpec)? in
-            // A rollback repeats the definitions that it does not change.
-            guard !job.target.isRestoration || job.restoredRevision != nil else { return nil }
-            return job.target.spec.map { (job.key, $0) }
-        }
-        if let failure = self.context.validationFailure(for: jobs)
-            ?? self.upgradeFailure(request.options)
-        {
-            completion(.failure(failure))
-            return {}
-        }
-        return self.context.checkDependencies(
-            of: jobs, in: request.continues, checksHosts: true,
-            isRollback: request.options.kind == .undo,
-            onFailure: { completion(.failure($0)) }
-        ) {
+        self.check(request, asking: hosts, onFailure: { completion(.failure($0)) }) {
             self.node.controllers.submit(.deploy(request)) { result in
                 guard case .deployment(let result, let superseded) = result else { return }
                 for number in superseded {
@@ -54,16 +40,12 @@ final class DeploymentService {
         }
     }
 
-    /// Returns an error for a rollback in a cluster with a host that knows no rollback points.
-    private func upgradeFailure(_ options: Deployment.Options) -> APIFailure? {
-        guard options.kind == .undo || options.revertsOnFailure,
-            let host = self.node.cache.host(earlierThan: "1.0.0-rc3")
-        else { return nil }
-        return APIFailure(
-            status: 409, summary: "cannot use undo or --auto-revert yet",
-            why: "they need Holdfast 1.0.0-rc3, and \(host) has an earlier version",
-            next: "upgrade or remove that host; until then, roll back with 'holdfast apply'",
-            exit: .badData)
+    static func summary(ofRefused request: DeploymentRequest) -> String {
+        let verb = request.options.kind == .undo ? "roll back" : request.options.kind.verb
+        let count = request.jobs.count
+        return "cannot \(verb) "
+            + (request.continues != nil || request.sets != nil || count == 0
+                ? "the jobs" : count == 1 ? "the job" : "any of the \(count) jobs")
     }
 
     private func finish(
@@ -71,18 +53,15 @@ final class DeploymentService {
         _ auditor: Auditor, _ completion: @escaping ReplyHandler<ApplyResult>
     ) {
         let verb = request.options.kind.verb
-        let summary =
-            "cannot \(request.options.kind == .undo ? "roll back" : verb) "
-            + (request.jobs.count == 1
-                ? "the job"
-                : request.continues != nil ? "the jobs" : "any of the \(request.jobs.count) jobs")
+        let summary = Self.summary(ofRefused: request)
         switch result {
         case .refused(.inProgress(let key, let row)) where request.options.kind == .undo:
             auditor.record(AuditRecord("undo (revert deployment \(row.number))", key: key, .done))
             completion(
                 .success(
                     ApplyResult(deployment: DeploymentDocument(row, self.node.cache), results: [])))
-        case .refused(let refusal): completion(.failure(self.failure(summary, refusal)))
+        case .refused(let refusal): completion(.failure(self.failure(refusal, of: request)))
+        case .planned: break
         case .unknown(let number):
             auditor.record(AuditRecord("\(verb) (deployment \(number))", key: nil, .unknown))
             completion(
@@ -92,13 +71,16 @@ final class DeploymentService {
             if request.continues != nil, request.isLast, row.markCount > 0 {
                 auditor.record(AuditRecord("\(verb) (deployment \(row.number))", key: nil, .done))
             }
-            let rows = zip(request.jobs, effects).map { job, effect in
+            let rows = effects.enumerated().map { index, effect in
                 if let action = Self.auditAction(effect, verb) {
-                    auditor.record(AuditRecord(action, key: job.key, .done))
+                    auditor.record(AuditRecord(action, key: effect.key, .done))
                 }
-                var row = ApplyResult.JobResult(key: job.key.text, outcome: .init(effect.change))
+                var row = ApplyResult.JobResult(key: effect.key.text, outcome: .init(effect.change))
                 row.revision = effect.change == .keep && effect.revision > 0 ? effect.revision : nil
-                (row.previousSet, row.restoredRevision) = (effect.previousSet, job.restoredRevision)
+                (row.previousSet, row.error) = (effect.previousSet, effect.reasonToKeep)
+                row.restoredRevision = request.jobs.dropFirst(index).first?.restoredRevision
+                row.typicalDurationSeconds =
+                    self.node.cache.keys[effect.key]?.record.schedule?.typicalRunDuration?.inSeconds
                 return row
             }
             func reply(_ row: Deployment) {
@@ -126,7 +108,9 @@ final class DeploymentService {
         }
     }
 
-    private func failure(_ summary: String, _ refusal: DeploymentRequest.Refusal) -> APIFailure {
+    func failure(_ refusal: DeploymentRequest.Refusal, of request: DeploymentRequest) -> APIFailure
+    {
+        let summary = Self.summary(ofRefused: request)
         func conflict(_ why: String, _ next: String, _ exit: ExitStatusCode = .negative)
             -> APIFailure
         {
@@ -150,19 +134,23 @@ final class DeploymentService {
                 "\(key): \(JobRevisionStore.conflictText(record))",
                 "check 'holdfast revisions \(shell: key)' before you try again")
         case .unknownKey(let key): return self.context.unknownKey(key)
+        case .plan(let refusal):
+            var failure = APIFailure(
+                status: 409, summary: summary, why: refusal.why + "; no job was changed",
+                next: refusal.next, exit: request.options.kind == .undo ? .negative : .badData)
+            failure.document.options = refusal.options.isEmpty ? nil : refusal.options
+            return failure
         case .duplicate(let key):
             return conflict("an earlier batch has named '\(key)'", "name each job once", .badData)
         case .inProgress(let key, let row):
-            let change = self.node.cache.keys[key]?.record.mark?.attempt.change
+            let canRevert =
+                row.isProtected && row.options.kind == .apply && row.state != .reverting
             return conflict(
                 "'\(key)' belongs to an open deployment: \(row.summary)",
                 "run this command again when 'holdfast status' no longer lists it"
-                    + (!row.options.revertsOnFailure || row.state != .rolling
-                        ? ""
-                        : change == .replace
-                            ? ", or revert it now with 'holdfast undo \(shell: key.template ?? key)'"
-                            : change == .create
-                                ? ", or revert it now with 'holdfast delete \(shell: key)'" : ""))
+                    + (canRevert
+                        ? ", or revert it now with 'holdfast undo \(shell: key.template ?? key)'"
+                        : ""))
         case .superseded(let successor):
             return conflict(
                 "the later deployment \(successor) has some of the same jobs",
@@ -255,6 +243,14 @@ final class DeploymentService {
     /// Calls `completion` with the reason why one of these running jobs could not start again, if any.
     func checkRestart(of keys: [Key], _ completion: @escaping (APIFailure?) -> Void) {
         self.context.requireCompleteCache("cannot restart the jobs", completion) {
+            if let key = keys.first(where: {
+                self.node.cache.keys[$0]?.record.runsMigration() == true
+            }),
+                let record = self.node.cache.keys[key]?.record, record.job?.isTransient == false
+            {
+                return completion(
+                    self.context.failure("cannot restart '\(key)'", .refused(.migrating, record)))
+            }
             completion(keys.lazy.compactMap(self.context.restartFailure).first)
         }
     }

@@ -14,11 +14,12 @@ extension APIServiceContext {
     /// The other jobs that they reach are read from a quorum, because the cache may be incomplete.
     /// It also fails if it would stop a run that could not start again, which with `checksHosts` includes that
     /// no host is eligible. The jobs that earlier batches of `deployment` have staged count with their new definitions.
+    /// `planned` are the jobs that a dry run would have staged.
     ///
     /// - Returns: A function that cancels the check, or the work that `body` has started.
     func checkDependencies(
         of jobs: [(Key, JobSpec)], in deployment: UInt64? = nil, checksHosts: Bool = false,
-        isRollback: Bool = false,
+        isRollback: Bool = false, dropping dropped: Set<Key> = [], planned: Set<Key> = [],
         onFailure: @escaping (APIFailure) -> Void,
         then body: @escaping () -> Cancellation
     ) -> Cancellation {
@@ -47,7 +48,9 @@ extension APIServiceContext {
                     "cannot check whether the jobs could start", onFailure
                 ) {
                     guard !isCancelled else { return }
-                    if validatesAgain, let failure = self.validationFailure(for: jobs) {
+                    if validatesAgain,
+                        let failure = self.validationFailure(for: jobs, dropping: dropped)
+                    {
                         return onFailure(failure)
                     }
                     if !isRollback,
@@ -76,7 +79,9 @@ extension APIServiceContext {
                 self.node.request(.read(key)) { response in
                     if case .chosen(let record) = response {
                         let spec = record?.stagedSpec(in: deployment) ?? record?.job?.spec
-                        graph.resolve(key, as: spec.map { .init($0) } ?? .missing)
+                        graph.resolve(
+                            key,
+                            as: planned.contains(key) ? .leaf : spec.map { .init($0) } ?? .missing)
                     } else {
                         failure = self.readFailure("cannot check the dependency '\(key)'", response)
                     }
@@ -141,13 +146,19 @@ extension APIServiceContext {
         let changed = jobs.filter {
             cache.keys[$0]?.record.job?.spec.isRunEquivalent(to: $1) != true
         }
-        let newSpecs = Dictionary(changed) { $1 }
+        let (newSpecs, named) = (Dictionary(changed) { $1 }, Set(jobs.map(\.0)))
         let candidates = cache.candidates(at: now)
         func isLasting(_ obstacle: UnmetDependency) -> Bool {
             // A new definition runs at once, unless a user has stopped the job.
             let record = cache.keys[obstacle.key]?.record ?? KeyRecord()
             guard newSpecs[obstacle.key] ?? record.stagedSpec(in: deployment) == nil else {
                 return obstacle.reason == .stopped
+            }
+            // C35: the deployment repeats it.
+            if record.hasRepeatableFailure,
+                named.contains(obstacle.key) || record.fence == deployment
+            {
+                return false
             }
             return obstacle.needsOperator || obstacle.reason == .awaitsTick
                 || cache.failure(of: obstacle.key, record, candidates, at: now) != nil

@@ -31,6 +31,7 @@ struct PrerequisiteSurvey: Sendable {
     private(set) var questions: [HostName: [Prerequisite]] = [:]
     var problems: [HostName: [Prerequisite: Problem]] = [:]
     var uncheckedHosts: Set<HostName> = []
+    private let hosts: [PlacementOrder.Candidate]
     private var keys: [Key] = []
     /// The jobs that need each prerequisite, as ascending indices of `keys`.
     private var consumers: [Prerequisite: [Consumer: [Int]]] = [:]
@@ -43,6 +44,7 @@ struct PrerequisiteSurvey: Sendable {
     ///
     /// It takes time linear in the number of jobs, so it must not run on an event loop.
     init(_ jobs: [(Key, JobSpec)], hosts: [PlacementOrder.Candidate]) {
+        self.hosts = hosts
         var indices: [Placement: Int] = [:]
         var needs: [Set<Prerequisite>] = []
         for (number, (key, job)) in jobs.enumerated() {
@@ -97,6 +99,18 @@ struct PrerequisiteSurvey: Sendable {
                     "check the address, the network and the host configuration on \(list), or restrict "
                     + "the job to other hosts with 'hosts.require'")
         }.sorted { $0.text < $1.text }
+    }
+
+    /// Returns a problem if every eligible host that has answered lacks one of these prerequisites of a job.
+    func commonProblem(with prerequisites: [Prerequisite], of job: JobSpec) -> String? {
+        let problems = self.hosts.filter { PlacementOrder.isEligible($0, job.placement) }.map {
+            candidate in
+            let found = self.problems[candidate.host] ?? [:]
+            return (
+                host: candidate.host, text: prerequisites.lazy.compactMap { found[$0]?.text }.first
+            )
+        }.filter { $0.text != nil || !self.uncheckedHosts.contains($0.host) }
+        return problems.allSatisfy { $0.text != nil } ? problems.first?.text : nil
     }
 
     private static func list(_ names: [String], of total: Int, showing limit: Int) -> String {

@@ -10,7 +10,11 @@ import HoldfastSpec
 extension APIServiceContext {
     /// Returns the error for jobs that are valid individually but conflict with each other or with
     /// the cluster's state.
-    func validationFailure(for jobs: [(Key, JobSpec)]) -> APIFailure? {
+    ///
+    /// The ports and addresses of the `dropped` jobs are free.
+    func validationFailure(for jobs: [(Key, JobSpec)], dropping dropped: Set<Key> = [])
+        -> APIFailure?
+    {
         for (key, job) in jobs {
             var why = job.rejectionReason(for: key)
             if job.queue == nil, self.node.cache.tasks[key]?.isDone == false {
@@ -35,7 +39,9 @@ extension APIServiceContext {
         let staged = cache.deployments.rows.filter(\.isOpen)
             .flatMap { cache.index.marks[$0.number]?.all ?? [] }.filter { !keys.contains($0) }
             .compactMap { key in cache.keys[key]?.record.mark?.target?.spec.map { (key, $0) } }
-        return self.portConflict(of: jobs, staged) ?? self.addressConflict(of: jobs, staged)
+        let replaced = keys.union(dropped)
+        return self.portConflict(of: jobs, staged, replacing: replaced)
+            ?? self.addressConflict(of: jobs, staged, replacing: replaced)
             ?? self.sequenceKindConflict(in: jobs)
     }
 
@@ -95,12 +101,14 @@ extension APIServiceContext {
     /// Returns an error if a job cannot have its floating address in this cluster.
     ///
     /// Two concurrent requests can both pass, and the reservation then lets only one job run (C31).
-    private func addressConflict(of jobs: [(Key, JobSpec)], _ staged: [(Key, JobSpec)])
+    private func addressConflict(
+        of jobs: [(Key, JobSpec)], _ staged: [(Key, JobSpec)], replacing keys: Set<Key>
+    )
         -> APIFailure?
     {
         let wanted = jobs.flatMap { key, job in job.placement.addresses.map { (key, $0) } }
         guard !wanted.isEmpty else { return nil }
-        let (cache, keys) = (self.node.cache, Set(jobs.map(\.0)))
+        let cache = self.node.cache
         var owners = Dictionary(
             cache.addresses.filter { !keys.contains($0.key) }.flatMap { key, list in
                 list.map { ($0.bytes, key) }
@@ -166,10 +174,11 @@ extension APIServiceContext {
         return nil
     }
 
-    private func portConflict(of jobs: [(Key, JobSpec)], _ staged: [(Key, JobSpec)]) -> APIFailure?
-    {
+    private func portConflict(
+        of jobs: [(Key, JobSpec)], _ staged: [(Key, JobSpec)], replacing keys: Set<Key>
+    ) -> APIFailure? {
         guard jobs.contains(where: { $0.1.port?.hasListener == true }) else { return nil }
-        let (cache, keys) = (self.node.cache, Set(jobs.map(\.0)))
+        let cache = self.node.cache
         var owners: [ByteEqualString: Key] = [:]
         for (key, job) in staged {
             for name in job.port?.reservedNames ?? [] { owners[ByteEqualString(name)] = key }

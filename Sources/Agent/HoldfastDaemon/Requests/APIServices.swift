@@ -58,7 +58,8 @@ package final class APIServices {
     ) -> Router {
         let router = Router(AnyEndpoint.all)
         self.jobs.register(with: router, self.admission, policy: policy)
-        self.deployments.register(with: router, self.admission, policy: policy)
+        self.deployments.register(
+            with: router, self.admission, policy: policy, prerequisites: prerequisites)
         self.control.register(with: router)
         AttachService(self.cluster.context, ports).register(with: router)
         self.locks.register(with: router, self.admission)

@@ -27,13 +27,6 @@ package struct DependencyGraph: Sendable {
         /// A job that needs no further checks.
         package static let leaf = Self(objection: nil)
 
-        /// A job that is deleted after the others are applied.
-        package static let pruned = Self(
-            objection: (
-                "this command would delete",
-                "add that job to the file, or remove it from 'depends_on'"
-            ))
-
         fileprivate static let clusterAlerts = Self(
             objection: ("is not a job", "remove it from 'depends_on'"))
 

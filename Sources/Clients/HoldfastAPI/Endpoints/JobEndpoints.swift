@@ -3,7 +3,8 @@ package import HoldfastCore
 /// The endpoints for jobs and their output.
 extension AnyEndpoint {
     static let jobs: [AnyEndpoint] = [
-        listKeys, getKey, deleteJob, listRuns, listRevisions, applyJobs, undoJobs, restartJobs,
+        listKeys, getKey, deleteJob, listRuns, listRevisions, planJobs, applyJobs, undoJobs,
+        restartJobs,
         getDeployment, listDeploymentJobs, deleteJobs, startJob,
         stopJob, restartJob, moveJob, reloadJob, signalJob, freezeJob, thawJob, runJob, logParts,
         logText, attachToRun,
@@ -48,11 +49,19 @@ extension AnyEndpoint {
         body: .json(ApplyRequest.self, maxBytes: ApplyRequest.byteLimit),
         response: .json(ApplyResult.self), extraTime: bulkTime, clientTimeout: .seconds(300))
 
+    package static let planJobs = Endpoint(
+        .put, "/v1/jobs", selectedBy: .dryRun, permission: .read,
+        summary:
+            "Report what a deployment would change, or why it would be refused. Nothing is changed.",
+        parameters: [.showsEnvironment],
+        body: .json(ApplyRequest.self, maxBytes: ApplyRequest.byteLimit),
+        response: .json(PlanDocument.self), extraTime: bulkTime, clientTimeout: .seconds(300))
+
     package static let undoJobs = Endpoint(
         .post, "/v1/undo", permission: .write,
         summary:
             "Start a deployment that returns jobs to their rollback point. If an open deployment of "
-            + "them has `auto_revert`, this reverts and returns that one, without results. Repeat the "
+            + "them has `auto_revert` or prunes, this reverts and returns that one, without results. Repeat the "
             + "request when it has ended.",
         body: .json(UndoRequest.self, maxBytes: 4 * 1024 * 1024),
         response: .json(ApplyResult.self), extraTime: bulkTime, clientTimeout: .seconds(300))

@@ -70,6 +70,8 @@ extension AnyParameter {
                 next: "pass the time of the tick, such as '2026-07-01T12:00:00Z'"))
     package static let pastTick = text(
         "at", "The past tick to run, such as 2026-07-01T12:00:00Z. Default: the present time.")
+    package static let dryRun = flag("dry_run", "Only plan the deployment.")
+    package static let showsEnvironment = flag("show_env", "Include the values of `env`.")
     package static let withArguments = flag("arguments", "The body has arguments for the job.")
     package static let pauseDuration = duration(
         "for", upTo: .seconds(366 * 86_400), "Duration of the pause. Default: until `resume`.")

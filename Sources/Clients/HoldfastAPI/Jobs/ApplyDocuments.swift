@@ -33,9 +33,39 @@ public struct ApplyRequest: Codable, Sendable {
         }
     }
 
-    /// A job that is deleted once all other changes have succeeded.
+    /// The sets whose jobs a deployment declares completely.
     ///
-    /// A queue with unfinished tasks is kept, and so is a job that another one depends on.
+    /// The deployment is refused if it would change a job of another set, or leave one of these undeclared.
+    public struct Sets: Codable, Sendable {
+        /// The names of the sets, besides those in `jobs`.
+        ///
+        /// A name that ends with `/` or `:` stands for all jobs files of that directory. A single name is the default
+        /// of the jobs' `set`.
+        public var names: [String]?
+        /// The sets whose jobs now belong to these.
+        public var adopt: [String]?
+        /// Whether to delete the undeclared jobs even if the request's `prune` does not list them.
+        public var prune: Bool?
+        /// The keys of all batches, which each batch must repeat if there are several.
+        public var keys: [String]?
+        /// The templates whose undeclared numbered instances are deleted without `prune`.
+        public var counted: [String]?
+        /// Whether a job without `set` may change a job of any set.
+        public var overrides: Bool?
+
+        /// Creates the sets of a request.
+        public init(names: [String]? = nil, adopt: [String]? = nil, prune: Bool? = nil) {
+            (self.names, self.adopt, self.prune) = (names, adopt, prune)
+        }
+
+        enum CodingKeys: String, TypoSuggestingCodingKey {
+            case names, adopt, prune, keys, counted, overrides
+        }
+    }
+
+    /// A job that is deleted, and has exited, before a new one starts.
+    ///
+    /// If no job is new, it is deleted once all changes have succeeded. A queue with unfinished tasks is kept.
     public struct Deletion: Codable, Sendable {
         /// The key of the job.
         public var key: String
@@ -57,6 +87,8 @@ public struct ApplyRequest: Codable, Sendable {
     public var jobs: [Job]
     /// The jobs to delete, 0 to 10,000 elements.
     public var prune: [Deletion]?
+    /// The sets that the deployment declares, which every batch must repeat.
+    public var sets: Sets?
     /// How the deployment proceeds.
     ///
     /// Only the first batch can set it.
@@ -74,7 +106,7 @@ public struct ApplyRequest: Codable, Sendable {
     }
 
     enum CodingKeys: String, TypoSuggestingCodingKey {
-        case jobs, prune, options, deployment, more
+        case jobs, prune, sets, options, deployment, more
     }
 }
 
@@ -170,6 +202,8 @@ public struct ApplyResult: Codable, Sendable {
         ///
         /// It is present only in a list of jobs.
         public var status: KeyDocument?
+        /// The median duration of the recorded runs of a scheduled job, in the response to a request.
+        public var typicalDurationSeconds: Double?
 
         /// Whether the job is created or gets another definition.
         public var isModified: Bool { self.outcome == .created || self.outcome == .changed }
@@ -181,6 +215,7 @@ public struct ApplyResult: Codable, Sendable {
             case restoredRevision = "restored_revision"
             case previousSet = "previous_set"
             case failedRun = "failed_run"
+            case typicalDurationSeconds = "typical_duration_seconds"
         }
     }
 
@@ -188,7 +223,7 @@ public struct ApplyResult: Codable, Sendable {
     public var deployment: DeploymentDocument
     /// The result for each job, in the order of the request.
     ///
-    /// The jobs to prune come last.
+    /// The jobs to prune, and the other undeclared jobs of its sets, come last.
     public var results: [JobResult]
 
     package init(deployment: DeploymentDocument, results: [JobResult]) {

@@ -43,7 +43,9 @@ package struct ClusterCache: Sendable {
     /// The task index of each queue that has tasks, even if the queue is no longer declared.
     package private(set) var tasks: [Key: TaskIndex] = [:]
     package private(set) var alerts = AlertRecords()
-    package private(set) var deployments = DeploymentLedger(in: nil)
+    package private(set) var deployments = DeploymentLedger(in: nil) {
+        didSet { self.index.update(self.deployments) }
+    }
     package private(set) var index = DeploymentIndex()
     package var health: NodeHealth
     /// When the connection to each peer last closed.
@@ -87,6 +89,11 @@ package struct ClusterCache: Sendable {
             let cached = self.keys.updateValue(now, forKey: key)
             if cached == nil { self.keyOrder.add(key) }
             self.index.update(key, from: cached?.record, to: now.record)
+            if cached?.record.fence != now.record.fence,
+                let row = self.deployments[now.record.fence]
+            {
+                self.index.update(row)
+            }
             self.updateTemplateKeys(key, from: cached?.record, to: now.record)
             // A new status text must not restart the time for which a run has been ready.
             if let cached, cached.record.hasSameRunState(as: now.record) {

@@ -107,7 +107,7 @@ struct DeploymentController: Controller {
             ledger[number] = next
             isUrgent =
                 isUrgent || next.state != row.state || next.isLaunched != row.isLaunched
-                || next.isSettled != row.isSettled
+                || next.isSettled != row.isSettled || next.isReplacing != row.isReplacing
         }
         let age = self.ledgerWrittenAt.map(now.clocks.voterElapsed) ?? Self.progressInterval
         guard !self.isLedgerBusy, isUrgent || age >= Self.progressInterval,

@@ -1,7 +1,7 @@
 package import HoldfastCore
 package import HoldfastRecords
 
-/// Finds the cached jobs of each deployment and of each pool without a scan of all keys.
+/// Finds the cached jobs of each deployment, set and pool without a scan of all keys.
 package struct DeploymentIndex: Sendable {
     /// The keys that have the mark of each deployment.
     package private(set) var marks: [UInt64: SortedKeySet<Key>] = [:]
@@ -11,6 +11,31 @@ package struct DeploymentIndex: Sendable {
     package private(set) var pools: [Key: SortedKeySet<Key>] = [:]
     /// The instances that have missed a change.
     private(set) var behind: Set<Key> = []
+    /// The jobs that are in each set or are staged for it, by the `JobSets.location` of that set.
+    private(set) var sets: [ByteEqualString: [ByteEqualString: SortedKeySet<Key>]] = [:]
+    /// The jobs that depend on each key, now or under a staged definition.
+    private(set) var dependents: [Key: SortedKeySet<Key>] = [:]
+    /// The one-time jobs that have dependencies and a holder.
+    private(set) var runningDependents: Set<Key> = []
+    /// The committed deployments in the ledger of which the cache has had all marks at once.
+    private(set) var seenDeployments: Set<UInt64> = []
+
+    /// Notes that the ledger has changed.
+    mutating func update(_ ledger: DeploymentLedger) {
+        let seen = ledger.rows.filter {
+            self.seenDeployments.contains($0.number) || self.isWhole($0)
+        }
+        self.seenDeployments = Set(seen.map(\.number))
+    }
+
+    /// Notes that a mark of a deployment has arrived.
+    mutating func update(_ row: Deployment) {
+        if self.isWhole(row) { self.seenDeployments.insert(row.number) }
+    }
+
+    private func isWhole(_ row: Deployment) -> Bool {
+        row.isCommitted && self.marks[row.number]?.count ?? 0 == row.markCount
+    }
 
     /// Notes that the record of `key` has changed.
     ///
@@ -21,6 +46,15 @@ package struct DeploymentIndex: Sendable {
             Self.update(&self.pools, pool, key, isMember: isInstance)
         }
         let (before, after) = (old?.mark, new?.mark)
+        if old?.job != new?.job || before?.target != after?.target {
+            self.updateDefinition(of: key, from: old, to: new)
+        }
+        if new?.holder != nil, let spec = new?.job?.spec, !spec.dependencies.isEmpty, spec.isOneTime
+        {
+            self.runningDependents.insert(key)
+        } else if !self.runningDependents.isEmpty {
+            self.runningDependents.remove(key)
+        }
         guard before != nil || after != nil else { return }
         if before?.number != after?.number {
             if let before { Self.update(&self.marks, before.number, key, isMember: false) }
@@ -35,6 +69,25 @@ package struct DeploymentIndex: Sendable {
             self.behind.insert(key)
         } else if !self.behind.isEmpty {
             self.behind.remove(key)
+        }
+    }
+
+    private mutating func updateDefinition(of key: Key, from old: KeyRecord?, to new: KeyRecord?) {
+        for case (let record?, let isMember) in [(old, false), (new, true)] {
+            let target = record.mark?.target
+            for other in (record.job?.spec.dependencies ?? []) + (target?.spec?.dependencies ?? [])
+            {
+                Self.update(&self.dependents, other, key, isMember: isMember)
+            }
+            // mutant c41StagedCreationIsMember: String?.none
+            let staged = target?.set
+            for case let set? in [record.job?.revision?.set, staged] {
+                let location = JobSets.location(of: set)
+                Self.update(
+                    &self.sets[location, default: [:]], ByteEqualString(set), key,
+                    isMember: isMember)
+                if self.sets[location]?.isEmpty == true { self.sets[location] = nil }
+            }
         }
     }
 
@@ -89,11 +142,9 @@ extension ClusterCache {
 
     private func hasUnappliedChange(_ row: Deployment) -> Bool {
         row.markCount > 1
-            && self.keys.contains {
-                guard let mark = $0.value.record.mark, mark.number == row.number else {
-                    return false
-                }
-                return mark.attempt.change != .keep && !mark.attempt.phase.isApplied
+            && (self.index.marks[row.number]?.all ?? []).contains {
+                guard let attempt = self.keys[$0]?.record.mark?.attempt else { return false }
+                return attempt.change != .keep && !attempt.phase.isApplied
             }
     }
 

@@ -15,6 +15,12 @@ package struct DeploymentRequest: Sendable {
         package var base: UInt64?
         /// The earlier revision that a rollback installs.
         package var restoredRevision: UInt64?
+        /// The position of the deletion that a rollback takes back, unless a later job may stand in its way (C37).
+        var deletedAt: UInt64?
+        /// Whether the job only names the protected deployment that a rollback reverts.
+        var onlyReverts = false
+        /// Why an undeclared job of the request's sets is not deleted.
+        var reasonToKeep: String?
 
         package init(_ key: Key, _ target: DeploymentTarget, ifRevision: UInt64? = nil) {
             (self.key, self.target, self.expectedRevision) = (key, target, ifRevision)
@@ -23,10 +29,12 @@ package struct DeploymentRequest: Sendable {
 
     /// What a committed deployment will do to one job.
     package struct Effect: Equatable, Sendable {
-        package var change: DeploymentMark.Change
+        package let key: Key
+        package var change = DeploymentMark.Change.keep
         /// The job's present revision, or 0.
-        package var revision: UInt64
+        package var revision: UInt64 = 0
         package var previousSet: String?
+        package var reasonToKeep: String?
     }
 
     /// The reason why a deployment was not committed, and will change no job.
@@ -35,6 +43,8 @@ package struct DeploymentRequest: Sendable {
         /// The job does not have the expected revision or mark.
         case conflict(Key, KeyRecord)
         case unknownKey(Key)
+        /// The request would break a rule of sets, or revive a job beside its successor.
+        case plan(JobSetPlan.Refusal)
         /// An earlier batch has named the job.
         case duplicate(Key)
         /// The job belongs to an open deployment that this one must not supersede.
@@ -51,8 +61,12 @@ package struct DeploymentRequest: Sendable {
 
     package enum Result: Equatable, Sendable {
         /// The batch is staged, and the deployment is committed if it was the last one.
+        ///
+        /// The effects on the undeclared jobs of its sets follow those on its own.
         case staged(Deployment, [Effect])
         case refused(Refusal)
+        /// The result of a dry run.
+        case planned(JobSetPlan)
         /// The deployment with this number may have been committed.
         case unknown(UInt64)
     }
@@ -64,6 +78,9 @@ package struct DeploymentRequest: Sendable {
     /// The deployment that an earlier batch has opened.
     package var continues: UInt64?
     package var isLast = true
+    package var sets: JobSets?
+    /// Whether to plan the request's sets without opening a deployment.
+    package var isDryRun = false
 
     package init(_ options: Deployment.Options, _ jobs: [Job], nonce: UInt64) {
         (self.options, self.jobs, self.nonce) = (options, jobs, nonce)

@@ -30,6 +30,19 @@ extension DeploymentScan {
         var point: RollbackPoint?
     }
 
+    /// Which changes one scan makes, apart from the order of their dependencies.
+    struct Order {
+        /// Whether a changed job has failed.
+        let isHalted: Bool
+        /// The unchanged migrations that run again.
+        let repeated: Set<Key>
+        var held: Set<Key> = []
+        /// The successors of deleted jobs, with their dependencies.
+        var unstoppable: Set<Key> = []
+        /// The one-time jobs for whose success a change waits.
+        var gates: Set<Key> = []
+    }
+
     private static let maxDependencyDepth = 64
 
     mutating func roll(_ jobs: [Job], _ row: Deployment) {
@@ -56,12 +69,18 @@ extension DeploymentScan {
         if let broken, !isRevert, row.options.revertsOnFailure {
             return self.fail(with: broken, in: .reverting)
         }
-        var gates: Set<Key> = []
-        self.promote(changes, failures, isHalted: isHalted, row, &gates)
+        var order = Order(
+            isHalted: isHalted, repeated: self.repeatedMigrations(among: jobs, row))
+        if jobs.contains(where: \.mark.isBehind), self.awaitsRepair(among: changes, row) {
+            order.held = Set(jobs.filter { $0.mark.isBehind && $0.change.isRelease }.map(\.key))
+        }
+        self.replace(jobs, failures, &order, row)
+        self.promote(changes, failures, &order, row)
         // Until the first changes are all made, a failure must not make their order matter.
         if self.requests.isEmpty { self.row?.isLaunched = true }
         for job in relapsed { self.judge(job, .failed) }
-        self.watch(changes.filter { $0.phase == .started && !gates.contains($0.key) }, row)
+        if row.isReplacing, let key = self.exiting.first { self.wait("\(key) to exit") }
+        self.watch(changes.filter { $0.phase == .started && !order.gates.contains($0.key) }, row)
         self.row?.waitsFor = self.waitsFor.map(RunDetails.truncated)
         guard self.requests.isEmpty, self.waitsFor == nil else { return }
         let held = changes.first { !$0.phase.isApplied }
@@ -73,7 +92,7 @@ extension DeploymentScan {
             with: culprit, in: row.options.revertsOnFailure && held != nil ? .reverting : .failed)
     }
 
-    private mutating func fail(with job: Job, in state: Deployment.State) {
+    mutating func fail(with job: Job, in state: Deployment.State) {
         let attempt = job.mark.attempt
         var text = attempt.note ?? "cannot be changed, because its dependencies wait for it"
         if let run = attempt.failedRun, job.hasFailed {
@@ -81,7 +100,7 @@ extension DeploymentScan {
                 (attempt.note ?? "failed") + " on \(run.session.host): "
                 + run.termination.text(run.cause, run.details)
         } else if job.phase == .blocked {
-            text = "was not changed, because \(text)"
+            text = "was not \(job.change == .delete ? "deleted" : "changed"), because \(text)"
         }
         if self.row?.culprit == nil {
             self.row?.culprit = job.key
@@ -93,17 +112,17 @@ extension DeploymentScan {
     // MARK: Promotion
 
     /// Requests the changes that are due.
-    ///
-    /// `gates` receives the one-time jobs for whose success a change waits.
     private mutating func promote(
-        _ jobs: [Job], _ failures: [Job], isHalted: Bool, _ row: Deployment, _ gates: inout Set<Key>
+        _ jobs: [Job], _ failures: [Job], _ order: inout Order, _ row: Deployment
     ) {
         let failedPools = Set(failures.compactMap(\.key.template))
         let watchedPools = Set(jobs.filter { $0.phase == .started }.compactMap(\.key.template))
         let waitingPools = Set(jobs.filter { $0.phase == .waiting }.compactMap(\.key.template))
         var busyPools = watchedPools
         var (turns, awaited) = ([Job](), [Key: [Job]]())
-        for job in jobs where job.phase.isPending {
+        for job in jobs where job.phase.isPending && !order.held.contains(job.key) {
+            let isHalted = order.isHalted && !order.unstoppable.contains(job.key)
+            let isRepeated = order.repeated.contains(job.key)
             let hasFailedSibling = job.key.template.map(failedPools.contains) == true
             if job.phase == .waiting {
                 if isHalted || hasFailedSibling
@@ -130,7 +149,7 @@ extension DeploymentScan {
             let isUrgent =
                 job.mark.isRestoration && !job.record.isServing
                 && job.record.revisionStatus(tasks: nil, at: self.time) == .failed
-            if job.change != .keep {
+            if job.change != .keep || isRepeated {
                 let (isHeld, unfinished) = self.obstacles(to: job)
                 for key in unfinished { awaited[key, default: []].append(job) }
                 guard !isHeld || isUrgent && !failures.isEmpty, unfinished.isEmpty,
@@ -140,7 +159,7 @@ extension DeploymentScan {
             // mutant c36OneInstanceAtATime: job.record.isServing
             let needsTurn = job.record.isServing || job.change == .replace && !isUrgent
             guard job.mark.isInstance, needsTurn, job.record.isInterruptedByMark else {
-                self.promote(job, row)
+                self.promote(job, row, repeatsFailure: isRepeated)
                 if let pool = job.key.template { busyPools.insert(pool) }
                 continue
             }
@@ -153,7 +172,7 @@ extension DeploymentScan {
         }
         for (key, dependents) in awaited.sorted(by: { $0.key < $1.key }) {
             self.awaitSuccess(of: key, for: dependents, row)
-            gates.insert(key)
+            order.gates.insert(key)
         }
     }
 
@@ -187,10 +206,10 @@ extension DeploymentScan {
         for job in isLast ? jobs : [next.job] { self.promote(job, row) }
     }
 
-    private mutating func promote(_ job: Job, _ row: Deployment) {
+    private mutating func promote(_ job: Job, _ row: Deployment, repeatsFailure: Bool = false) {
         guard let floor = self.saveRevision(of: job) else { return }
         var promotion = DeploymentStep.Promotion()
-        promotion.revisionFloor = floor
+        (promotion.revisionFloor, promotion.repeatsFailure) = (floor, repeatsFailure)
         promotion.hasDependent = self.hasDependent(job)
         guard let spec = job.mark.target?.spec ?? job.record.job?.spec else {
             return self.send(.promote(promotion), to: job)
@@ -282,7 +301,7 @@ extension DeploymentScan {
     }
 
     /// Returns whether any job depends on a one-time job, now or under a staged definition.
-    mutating func hasDependent(_ job: Job) -> Bool {
+    func hasDependent(_ job: Job) -> Bool {
         guard
             [job.record.job?.spec, job.mark.target?.spec].contains(where: {
                 $0?.isOneTime == true && $0?.restart.condition != .never
@@ -291,81 +310,64 @@ extension DeploymentScan {
         return self.isDependency(job.key)
     }
 
-    mutating func isDependency(_ key: Key) -> Bool {
-        if self.dependencies == nil { self.cost += self.cache.keys.count / 10 }
-        let all =
-            self.dependencies
-            ?? Set(
-                self.cache.keys.values.lazy.map(\.record).flatMap {
-                    ($0.job?.spec.dependencies ?? []) + ($0.mark?.target?.spec?.dependencies ?? [])
-                })
-        self.dependencies = all
-        return all.contains(key)
+    func isDependency(_ key: Key) -> Bool { self.cache.index.dependents[key] != nil }
+
+    /// Returns the jobs on which these depend, directly or not, once every job has its target.
+    mutating func dependencies(of jobs: [Job]) -> Set<Key> {
+        var (found, pending) = (Set<Key>(), jobs.map(\.key))
+        while let key = pending.popLast() {
+            pending += (self.finalSpec(of: key)?.dependencies ?? []).filter {
+                found.insert($0).inserted
+            }
+        }
+        self.cost += found.count
+        return found
     }
 
-    // MARK: Deletion
-
-    /// Deletes the jobs that nothing needs, and then ends the deployment.
-    private mutating func prune(_ jobs: [Job], _ row: Deployment) {
-        let pending = jobs.filter { $0.change == .delete && $0.phase.isPending }
-        let reasons = self.reasonsToKeep(pending)
-        let saved = Set(
-            jobs.filter { $0.change == .delete }.prefix(RevisionHistory.maxSavedDeletions).map(
-                \.key))
-        for job in pending {
-            if let reason = reasons[job.key] {
-                self.judge(job, .blocked, reason)
-            } else if !self.awaitsMigration(job, row),
-                self.saveRevision(of: job, savesOnlyRevision: saved.contains(job.key)) != nil
-            {
-                var promotion = DeploymentStep.Promotion()
-                promotion.hasDependent = self.hasDependent(job)
-                self.send(.promote(promotion), to: job)
-            }
-        }
-        self.row?.waitsFor = self.waitsFor.map(RunDetails.truncated)
-        guard pending.isEmpty else { return }
-        guard row.state == .reverting else { return self.end(.succeeded) }
-        self.row?.isReverted = !jobs.contains {
-            $0.hasFailed || $0.change != .delete && !$0.phase.isApplied
-                || $0.record.keepsRevertedRelease
-        }
-        self.end(.failed)
+    /// Returns the definition that a job has after this deployment, or `nil` if it has none.
+    func finalSpec(of key: Key) -> JobSpec? {
+        let record = self.cache.keys[key]?.record
+        guard let mark = record?.mark, mark.number == self.number else { return record?.job?.spec }
+        return mark.attempt.change == .delete ? nil : mark.target?.spec ?? record?.job?.spec
     }
 
-    /// Returns why each of these jobs is still needed, if it is.
-    private mutating func reasonsToKeep(_ jobs: [Job]) -> [Key: String] {
-        guard !jobs.isEmpty else { return [:] }
-        var (reasons, removable) = ([Key: String](), Set<Key>())
-        for job in jobs {
-            if self.cache.tasks[job.key]?.isDone == false
-                || self.cache.firstUnreadable(inQueue: job.key) != nil
-            {
-                reasons[job.key] = "the queue has unfinished tasks"
-            } else if job.mark.isRevert, job.record.token > job.record.definitionToken,
-                job.record.job?.spec.isMigration(hasDependent: false) == true
-            {
-                reasons[job.key] = "it has run, and must not run again with the next deployment"
-            } else if job.record.isServing, self.pool(of: job).staysUp == false,
-                let pool = job.key.template
-            {
-                reasons[job.key] = "it is the last instance of \(pool) that works"
-                self.pools[pool]?.staysUp = true
-            } else {
-                removable.insert(job.key)
+    // MARK: Repeated requests
+
+    /// Returns the unchanged migrations that have failed, and for which a change waits (C35).
+    private mutating func repeatedMigrations(among jobs: [Job], _ row: Deployment) -> Set<Key> {
+        let failed = jobs.filter {
+            $0.change == .keep && $0.phase == .staged && $0.record.hasRepeatableFailure
+        }
+        guard !failed.isEmpty, row.options.kind == .apply, row.state == .rolling,
+            self.cache.host(earlierThan: "1.0.0-rc4") == nil
+        else { return [] }
+        // A deletion waits for every migration, and so does a change that was held back.
+        guard
+            !jobs.contains(where: {
+                $0.change == .delete || $0.change.isRelease && $0.mark.isBehind
+            })
+        else { return Set(failed.map(\.key)) }
+        // An earlier deployment can have created a job that still waits for its first run.
+        let waiting = jobs.filter {
+            $0.change.isRelease
+                || $0.record.job?.isWanted == true && !$0.record.hasEverSucceeded
+                    && $0.record.token <= $0.record.definitionToken
+        }
+        return self.dependencies(of: waiting).intersection(failed.map(\.key))
+    }
+
+    /// Returns whether an unchanged job, whose failure may have held back other changes, has yet to work (C36).
+    private mutating func awaitsRepair(among jobs: [Job], _ row: Deployment) -> Bool {
+        guard row.options.kind == .apply, row.state == .rolling else { return false }
+        let suspects = jobs.filter {
+            !$0.change.isRelease && $0.phase != .succeeded && $0.record.job?.isWanted == true
+                && $0.record.revisionStatus(tasks: nil, at: self.time) == .failed
+        }
+        // The change of one of its dependencies may be the repair.
+        return suspects.contains { suspect in
+            !self.dependencies(of: [suspect]).contains {
+                self.job($0).map { $0.change.isRelease && !$0.phase.isApplied } == true
             }
         }
-        self.cost += self.cache.keys.count / 10
-        var dependents = self.cache.keys.filter {
-            $0.value.record.job?.spec.dependencies.isEmpty == false && !removable.contains($0.key)
-        }.keys.sorted()
-        while let dependent = dependents.popLast() {
-            for key in self.cache.keys[dependent]?.record.job?.spec.dependencies ?? []
-            where removable.remove(key) != nil {
-                reasons[key] = "'\(dependent)' depends on it"
-                dependents.append(key)
-            }
-        }
-        return reasons
     }
 }

@@ -98,7 +98,14 @@ extension DeploymentScan {
                 "exited within the --min-healthy-time of \(time), unlike the other instances")
         }
         guard !isDone else { return self.judge(job, .succeeded) }
-        if record.holder != nil, record.awaitsSuccess, self.isDependency(job.key) {
+        // C35: an earlier release may have accepted a run that never ends.
+        let isMigration =
+            spec.restart.condition == .never && spec.isOneTime
+            && job.mark.provenToken != record.token
+            || record.awaitsSuccess && self.isDependency(job.key)
+            || job.change == .restart && job.mark.hasDependent && spec.isOneTime
+                && record.hasEverSucceeded
+        if record.holder != nil, isMigration {
             return self.awaitSuccess(of: job.key, for: [], row)
         }
         if !record.isScheduled, let uptime = self.cache.readyTime(of: job.key, record, at: self.now)
@@ -154,16 +161,17 @@ extension DeploymentScan {
         for job in dependents { self.judge(job, .blocked, "\(key) \(problem)") }
     }
 
-    /// Returns whether the job's change must wait, because it would interrupt a migration (C35).
+    /// Returns whether the job's change must wait, because it would interrupt a migration or delete a running tick (C35).
     mutating func awaitsMigration(_ job: Job, _ row: Deployment) -> Bool {
         guard job.record.holder != nil, job.record.isInterruptedByMark else { return false }
         let isMigration =
-            job.record.runsMigration()
+            job.record.runsMigration() || job.change == .delete && job.record.runsTick
             || job.record.runsMigration(hasDependent: self.hasDependent(job))
         guard let key = isMigration ? job.key : self.migration(needing: job.key) else {
             return false
         }
-        if self.hasExpired(job.key, job.record, .unbounded, row) {
+        let mayExpire = job.change != .delete || !row.isReplacing
+        if mayExpire, self.hasExpired(job.key, job.record, .unbounded, row) {
             let subject = isMigration ? "it" : "its dependent \(key)"
             self.judge(
                 job, .blocked, "\(subject) is still running, and only 'holdfast stop' interrupts it"
@@ -179,11 +187,12 @@ extension DeploymentScan {
     /// Any other job with `restart: never` may be meant to run forever.
     private mutating func migration(needing key: Key) -> Key? {
         if let known = self.migrationsByDependency { return known[key] }
-        self.cost += self.cache.keys.count / 10
-        let running = self.cache.keys.filter { $0.value.record.runsMigration(hasDependent: true) }
+        self.cost += self.cache.index.runningDependents.count
         var found: [Key: Key] = [:]
-        for (migration, cached) in running.sorted(by: { $0.key < $1.key }) {
-            let record = cached.record
+        for migration in self.cache.index.runningDependents.sorted() {
+            guard let record = self.cache.keys[migration]?.record,
+                record.runsMigration(hasDependent: true)
+            else { continue }
             var pending = record.job?.spec.dependencies ?? []
             let isReplaced =
                 record.mark?.isPending == true && record.isInterruptedByMark
@@ -214,14 +223,14 @@ extension DeploymentScan {
         return true
     }
 
-    private func job(_ key: Key) -> Job? {
+    func job(_ key: Key) -> Job? {
         guard let record = self.cache.keys[key]?.record, let mark = record.mark,
             mark.number == self.number
         else { return nil }
         return Job(key: key, record: record, mark: mark)
     }
 
-    private mutating func wait(_ text: @autoclosure () -> String) {
+    mutating func wait(_ text: @autoclosure () -> String) {
         self.hasTimedWait = true
         if self.waitsFor == nil { self.waitsFor = text() }
     }

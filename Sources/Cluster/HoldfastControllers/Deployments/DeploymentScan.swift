@@ -51,8 +51,10 @@ struct DeploymentScan {
     var hasTimedWait = false
     var obstacles: [Key: Obstacles] = [:]
     var pools: [Key: Pool] = [:]
-    /// The dependencies of all jobs, which only some one-time jobs need.
-    var dependencies: Set<Key>?
+    /// The deleted jobs whose processes have yet to exit.
+    var exiting: [Key] = []
+    /// A marked job that a user has deleted.
+    var removed: Key?
     var migrationsByDependency: [Key: Key]?
     let candidates: [PlacementOrder.Candidate]
 
@@ -80,13 +82,15 @@ struct DeploymentScan {
         guard !isStaging, isComplete else { return self.awaitMarks(row, count) }
         self.memory.standstill = nil
         let jobs = self.jobs()
-        if let deleted = jobs.first(where: { $0.mark.isClosed && $0.change != .delete }),
-            row.state == .rolling || !row.options.revertsOnFailure
-        {
-            self.row?.culprit = row.culprit ?? deleted.key
-            return self.end(
-                row.options.revertsOnFailure ? .reverting : .superseded,
-                because: "\(deleted.key) was deleted")
+        self.exiting = jobs.filter(self.isExiting).map(\.key)
+        self.removed = jobs.first { $0.mark.isClosed && $0.change != .delete }?.key
+        let reverts = row.options.revertsOnFailure
+        // C41: once a deployment deletes jobs, it stays open until they have exited.
+        let mustFinish =
+            row.state == .reverting || row.prunes && (row.isReplacing || row.state == .pruning)
+        if let removed = self.removed, reverts ? row.state == .rolling : !mustFinish {
+            self.row?.culprit = row.culprit ?? removed
+            return self.end(reverts ? .reverting : .superseded, because: "\(removed) was deleted")
         }
         let open = jobs.filter { !$0.mark.isClosed }
         if row.state == .reverting, open.contains(where: { !$0.mark.isRevert }) {
@@ -172,7 +176,7 @@ struct DeploymentScan {
         let unstaged = jobs.filter { !$0.mark.isRevert }
         // The cache may lack a revision that another controller has saved.
         let unread = unstaged.filter {
-            $0.change == .replace && $0.phase.isApplied
+            ($0.change == .replace || $0.change == .delete) && $0.phase.isApplied
                 && !self.memory.readHistories.contains($0.key)
         }
         self.requests = unread.map {
@@ -210,7 +214,11 @@ struct DeploymentScan {
         {
             var point = RollbackPoint(before: self.number)
             point.base = (self.pool(of: job).point ?? job.record.rollbackPoint ?? point).base
-            if isDeletion { current.deletion = point }
+            if isDeletion {
+                (current.deletion, current.info.set) = (
+                    point, job.mark.target?.set ?? current.info.set
+                )
+            }
             // A higher number shows that this cache is stale.
             guard floor <= current.number, floor > 0 || savesOnlyRevision else { return floor }
             let saved = history[current.number]

@@ -11,12 +11,15 @@ struct DeploymentStager: Controller {
         /// A read or write of the ledger for these requests.
         case ledger([ControllerOperationID], isWrite: Bool)
         case job(ControllerOperationID, index: Int)
+        case survey(ControllerOperationID, NodeRequest)
     }
 
     private var submissions: [ControllerOperationID: DeploymentSubmission] = [:]
     private var responses: [(NodeResponse, Tag)] = []
     private var cancellations: [(id: ControllerOperationID, nonce: UInt64)] = []
     private var isLedgerBusy = false
+    /// The highest number up to which the cache has seen the marks of all deployments.
+    private var horizon: UInt64?
 
     var interval: Duration? { self.submissions.isEmpty ? nil : .milliseconds(100) }
 
@@ -52,6 +55,8 @@ struct DeploymentStager: Controller {
             switch (tag, response) {
             case (.job(let id, let index), _):
                 self.submissions[id]?.receive(response, forJob: index, cache, at: now)
+            case (.survey(let id, let request), _):
+                self.submissions[id]?.receive(response, toSurvey: request, at: now)
             case (.ledger(let ids, _), .entry(let found, _)):
                 (self.isLedgerBusy, record) = (false, found)
                 let ledger = DeploymentLedger(in: found)
@@ -61,7 +66,11 @@ struct DeploymentStager: Controller {
                 for id in ids { self.submissions[id]?.ledgerFailed(response, isWrite, at: now) }
             }
         }
+        if !cache.isComplete { self.horizon = nil }
         for id in ids {
+            for request in self.submissions[id]?.plan(cache, &self.horizon, at: now) ?? [] {
+                requests.append(.node(request, .survey(id, request)))
+            }
             for (index, request) in self.submissions[id]?.nextRequests(cache, at: now) ?? [] {
                 requests.append(.node(request, .job(id, index: index)))
             }

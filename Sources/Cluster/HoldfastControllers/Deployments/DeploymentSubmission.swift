@@ -4,13 +4,13 @@ import HoldfastRecords
 
 /// The progress of one `DeploymentRequest` (C33).
 ///
-///     opening ──▶ reading ──▶ superseding ⇄ marking ──▶ committing
-///                    └────────────┴────────────┴──▶ abandoning
+///     opening ──▶ planning ──▶ reading ──▶ superseding ⇄ marking ──▶ committing
+///                    └────────────┴────────────┴────────────┴──▶ abandoning
 ///
 /// All jobs are read before any other deployment is superseded, so that a refusal rarely disturbs one.
 struct DeploymentSubmission: Sendable {
     private enum Phase: Equatable {
-        case opening, reading, superseding, marking, committing
+        case opening, planning, reading, superseding, marking, committing
         case abandoning(DeploymentRequest.Refusal)
     }
 
@@ -18,7 +18,7 @@ struct DeploymentSubmission: Sendable {
     private static let patience = Duration.seconds(10)
     private static let renewalInterval = Deployment.stagingTimeout / 4
 
-    let request: DeploymentRequest
+    private(set) var request: DeploymentRequest
     private(set) var result: DeploymentRequest.Result?
     /// The deployments that this request has ended, or may have ended by a write that is in doubt.
     private(set) var superseded: Set<UInt64> = []
@@ -40,7 +40,7 @@ struct DeploymentSubmission: Sendable {
     private var firstMarked: Int?
     /// The open deployments that have marked one of the jobs, each with such a job, preferably a changed one.
     private var owners: [UInt64: Key] = [:]
-    /// The unchanged instances, which need a mark only if their pool changes.
+    /// The unchanged jobs, which need a mark only if their pool changes or the deployment prunes.
     private var skipped: [Int] = []
     private var changedPools: Set<Key> = []
     /// The present rollback point of each pool, and of each queue whose tasks have failed.
@@ -53,18 +53,24 @@ struct DeploymentSubmission: Sendable {
     /// When the ledger was last read in vain, because this request must wait for others.
     private var pausedAt: ClockReading?
     private var isCommitInDoubt = false
+    private var survey: JobSetSurvey?
+    /// The pools that keep an instance.
+    private let pools: Set<Key>
+    private var prunes = false
 
     init(_ request: DeploymentRequest) {
         self.request = request
         self.fences = Array(repeating: nil, count: request.jobs.count)
-        self.effects = Array(
-            repeating: .init(change: .keep, revision: 0), count: request.jobs.count)
+        self.effects = request.jobs.map { .init(key: $0.key) }
+        let kept = request.jobs.filter { $0.target.action != .delete }.map(\.key)
+        self.pools = Set((kept + (request.sets?.declared ?? [])).compactMap(\.template))
     }
 
     /// Gives up the deployment, unless its commit may have been sent.
     mutating func refuse(_ refusal: DeploymentRequest.Refusal) {
         if case .abandoning = self.phase { return }
         guard self.phase != .committing else { return }
+        guard !self.request.isDryRun else { return self.result = .refused(refusal) }
         (self.phase, self.queue) = (.abandoning(refusal), [])
     }
 
@@ -82,7 +88,14 @@ struct DeploymentSubmission: Sendable {
         guard self.pausedAt == nil || Self.age(self.pausedAt, now) >= .milliseconds(50) else {
             return false
         }
-        return self.phase != .reading && self.phase != .marking || self.isRenewalDue(now)
+        return !self.isAtJobs || self.isRenewalDue(now)
+    }
+
+    private var isAtJobs: Bool { [.planning, .reading, .marking].contains(self.phase) }
+
+    /// Whether the request depends on jobs that it does not name.
+    private var needsSurvey: Bool {
+        self.request.sets != nil || self.request.jobs.contains { $0.deletedAt != nil }
     }
 
     private func ownRow(in ledger: DeploymentLedger) -> Deployment? {
@@ -95,15 +108,14 @@ struct DeploymentSubmission: Sendable {
         let time = cache.clusterTime(at: now)
         for (number, key) in self.owners.sorted(by: <) where self.phase == .superseding {
             // mutant c33RevertIsProtected: false
-            if let owner = ledger[number], owner.isOpen, owner.isCommitted,
-                owner.options.revertsOnFailure
-            {
+            if let owner = ledger[number], owner.isProtected {
                 self.refuse(.inProgress(key, owner))
             }
         }
         (self.editedPhase, self.pausedAt) = (self.phase, nil)
         guard var row = self.ownRow(in: ledger) else {
-            guard self.phase == .opening, self.request.continues == nil else { return }
+            guard self.phase == .opening, self.request.continues == nil, !self.request.isDryRun
+            else { return }
             return ledger.open(
                 self.request.options, nonce: self.request.nonce, above: cache.recoveryBase, at: time
             )
@@ -112,7 +124,7 @@ struct DeploymentSubmission: Sendable {
         defer { ledger[row.number] = row }
         if self.isRenewalDue(now) { row.updatedAt = time }
         switch self.phase {
-        case .opening, .reading, .marking: break
+        case .opening, .planning, .reading, .marking: break
         case .superseding:
             for number in self.owners.keys where ledger[number]?.isOpen == true {
                 ledger[number]?.successor = row.number
@@ -125,6 +137,7 @@ struct DeploymentSubmission: Sendable {
             (row.markCount, row.subject) = (
                 row.markCount + self.markCount, row.subject ?? self.subject
             )
+            row.prunes = row.prunes || self.prunes
             guard self.request.isLast else { return }
             (row.isCommitted, row.isLaunched) = (true, row.markCount == 0)
             row.enter(row.markCount == 0 ? .succeeded : .rolling, at: time)
@@ -132,7 +145,8 @@ struct DeploymentSubmission: Sendable {
             row.successor = successor
             row.enter(.superseded, at: time)
         case .abandoning(.inProgress(let key, let owner))
-        where row.options.kind == .undo && ledger[owner.number]?.state == .rolling:
+        where row.options.kind == .undo && owner.options.kind == .apply
+            && [.rolling, .pruning].contains(ledger[owner.number]?.state):
             ledger[owner.number]?.culprit = key
             ledger[owner.number]?.enter(.reverting, because: "\(key) was undone", at: time)
             fallthrough
@@ -155,7 +169,13 @@ struct DeploymentSubmission: Sendable {
         let row = self.ownRow(in: ledger)
         if row?.updatedAt != self.ownRow(in: self.ledger)?.updatedAt { self.renewedAt = now.clocks }
         self.ledger = ledger
-        if self.phase != .reading, self.phase != .marking { self.progressAt = now.clocks }
+        if !self.isAtJobs { self.progressAt = now.clocks }
+        guard !self.request.isDryRun else {
+            if self.phase == .opening {
+                (self.phase, self.survey) = (.planning, JobSetSurvey(ledger))
+            }
+            return
+        }
         if self.phase == .committing, let row, row.nonce == self.request.nonce,
             row.batchCount > self.row?.batchCount ?? 0
         {
@@ -166,16 +186,19 @@ struct DeploymentSubmission: Sendable {
         else { return self.end(finding: row, at: now) }
         switch self.phase {
         case .opening:
-            // Otherwise the earlier deployment would meet the restart's mark, and give up.
-            if self.request.options.kind == .restart, ledger.isStaging(below: row.number) {
+            // The earlier deployment would meet a restart's mark and give up, and a plan would miss its jobs.
+            // mutant c41PlanAwaitsStaging: false
+            let plans = self.needsSurvey
+            if self.request.options.kind == .restart || plans, ledger.isStaging(below: row.number) {
                 return self.pause(upTo: Deployment.stagingTimeout + Self.patience, at: now)
             }
-            (self.row, self.phase) = (row, .reading)
-            self.queue = self.request.jobs.indices.reversed()
+            (self.row, self.phase) = (row, self.needsSurvey ? .planning : .reading)
+            self.survey = self.needsSurvey ? JobSetSurvey(ledger) : nil
+            self.queue = self.needsSurvey ? [] : self.request.jobs.indices.reversed()
         case .superseding where !self.owners.keys.contains { ledger[$0]?.isOpen == true }:
             (self.owners, self.phase) = ([:], .marking)
             self.queue = exchange(&self.unmarked, with: []).reversed()
-        case .reading, .superseding, .marking, .committing, .abandoning: break
+        case .planning, .reading, .superseding, .marking, .committing, .abandoning: break
         }
     }
 
@@ -229,6 +252,73 @@ struct DeploymentSubmission: Sendable {
         return RunDetails.truncated(names.prefix(3).map(\.text).joined(separator: ", ") + rest)
     }
 
+    // MARK: The plan (C41)
+
+    /// Returns the requests of the survey that are due, and plans the deployment once that has ended.
+    mutating func plan(_ cache: ClusterCache, _ horizon: inout UInt64?, at now: EventTime)
+        -> [NodeRequest]
+    {
+        guard self.phase == .planning, self.result == nil, var survey = self.survey.take()
+        else { return [] }
+        let requests = survey.nextRequests(cache, known: horizon) { [request] in
+            let others = request.sets.map { $0.candidates(in: cache).subtracting($0.declared) }
+            return Set(request.jobs.map(\.key)).union(others ?? [])
+        }
+        guard survey.isDone else {
+            self.survey = survey
+            return requests
+        }
+        horizon = survey.horizon
+        let time = cache.clusterTime(at: now)
+        var refusal = RollbackGroup.refusal(
+            toRevive: self.request.jobs, cache, survey.records, at: time)
+        if let sets = self.request.sets {
+            let plan = JobSetPlan(
+                self.request, sets, cache, self.ledger, confirmed: survey.records, at: time)
+            guard !self.request.isDryRun else {
+                self.result = .planned(plan)
+                return []
+            }
+            (refusal, self.prunes) = (plan.refusal, plan.prunes)
+            if refusal == nil { self.add(plan) }
+        }
+        self.phase = .reading
+        if let refusal { self.refuse(.plan(refusal)) }
+        for (index, job) in self.request.jobs.enumerated() {
+            guard self.phase == .reading, let row = self.row else { break }
+            if let record = survey.records[job.key] {
+                self.examine(record, ofJob: index, row, cache)
+            } else {
+                self.queue.append(index)
+            }
+        }
+        self.queue.reverse()
+        return []
+    }
+
+    private mutating func add(_ plan: JobSetPlan) {
+        let newSets = Dictionary(plan.leftovers.map { ($0.key, $0.newSet) }) { $1 }
+        for (index, job) in self.request.jobs.enumerated() where job.target.action == .delete {
+            self.request.jobs[index].target.set = newSets[job.key] ?? nil
+        }
+        for job in self.request.isLast ? plan.jobs(besides: self.request) : [] {
+            self.request.jobs.append(job)
+            self.fences.append(nil)
+            self.effects.append(.init(key: job.key))
+        }
+    }
+
+    mutating func receive(
+        _ response: NodeResponse, toSurvey request: NodeRequest, at now: EventTime
+    ) {
+        guard let hasSucceeded = self.survey?.receive(response, to: request) else { return }
+        if hasSucceeded {
+            self.progressAt = now.clocks
+        } else if !response.isTimeout || Self.age(self.progressAt, now) > Self.patience {
+            self.refuse(.failed(response))
+        }
+    }
+
     // MARK: The jobs
 
     /// Returns the requests that are due, each with the index of its job.
@@ -242,8 +332,9 @@ struct DeploymentSubmission: Sendable {
                 self.refuse(.locked(self.locks))
                 return []
             }
-            let isDue = { [jobs = self.request.jobs, pools = self.changedPools] (index: Int) in
-                jobs[index].key.template.map(pools.contains) == true
+            let isDue = { [self] (index: Int) in
+                self.prunes
+                    || self.request.jobs[index].key.template.map(self.changedPools.contains) == true
             }
             self.unmarked += self.skipped.filter(isDue)
             self.skipped.removeAll(where: isDue)
@@ -307,8 +398,12 @@ struct DeploymentSubmission: Sendable {
         let job = self.request.jobs[index]
         let change = record.fence == row.number ? record.mark?.attempt.change : nil
         self.effects[index] = .init(
-            change: change ?? job.target.change(of: record.job), revision: record.revisionNumber,
-            previousSet: job.target.previousSet(of: record.job))
+            key: job.key, change: change ?? job.target.change(of: record.job),
+            revision: record.revisionNumber, previousSet: job.target.previousSet(of: record.job),
+            reasonToKeep: job.reasonToKeep)
+        if job.target.action == .delete, record.couldHaveSuccessor(job.key, keeping: self.pools) {
+            self.prunes = true
+        }
         if let pool = job.key.template, self.effects[index].change.isRelease {
             self.changedPools.insert(pool)
         }
@@ -328,7 +423,16 @@ struct DeploymentSubmission: Sendable {
         guard job.expectedRevision ?? record.revisionNumber == record.revisionNumber || isGone,
             job.expectedFence ?? record.fence == record.fence
         else { return self.refuse(.conflict(job.key, record)) }
+        // The set cannot change before the mark is staged, because that names this fence.
+        if let sets = self.request.sets, !sets.overrides || job.target.action == .define,
+            sets.owner(against: job.target, of: record, self.ledger) != nil
+        {
+            return self.refuse(.conflict(job.key, record))
+        }
         let isOwned = self.ledger[record.fence]?.isOpen == true
+        guard !job.onlyReverts else {
+            return self.refuse(.inProgress(job.key, self.ledger[record.fence] ?? row))
+        }
         if row.options.kind == .restart {
             // mutant c33RestartSupersedesNothing: false
             if isOwned {
@@ -339,7 +443,7 @@ struct DeploymentSubmission: Sendable {
         self.notePoint(of: job.key, record, isChanged: self.effects[index].change.isRelease, cache)
         self.fences[index] = record.fence
         if !isOwned, self.maySkip(job, record, row) {
-            if job.key.template != nil, record.job != nil { self.skipped.append(index) }
+            if record.job != nil { self.skipped.append(index) }
             return
         }
         // mutant c33OwnerEndsFirst: false

@@ -108,12 +108,17 @@ package struct RollbackGroup {
         let remains = base.map(self.exists) == true
         return marked.reduce(into: [:]) { targets, member in
             // mutant c37RevertKeepsScope: (base ?? self.base).flatMap(member.revision)
-            let revision = base.flatMap(member.revision)
-            let isNew = member.record.mark.map { $0.reverted ?? $0.attempt }?.change == .create
-            guard revision != nil || isNew || remains && member.record.job?.isTransient != true
+            var revision = base.flatMap(member.revision)
+            let change = member.record.mark.map { $0.reverted ?? $0.attempt }?.change
+            // C41: a dropped job returns even if it has never worked.
+            // mutant c41DroppedJobReturns: false
+            if change == .delete, !remains { revision = member.revisions.first }
+            guard
+                revision != nil || change == .create
+                    || remains && member.record.job?.isTransient != true
             else { return }
             targets[member.key] = self.target(member, revision, as: row.options.role)
-            targets[member.key]?.set = revision?.info.set
+            targets[member.key]?.set = member.revisions.first?.info.set
         }
     }
 
@@ -126,6 +131,14 @@ package struct RollbackGroup {
         undoing named: [Key], to number: UInt64?, as role: JobRole, _ cache: ClusterCache,
         at now: WallTime
     ) throws(Refusal) -> [DeploymentRequest.Job] {
+        // The submission finds the protected deployment, and reverts it.
+        for key in named.flatMap({ cache.members(of: $0.template ?? $0) })
+        where cache.deployments[cache.keys[key]?.record.fence ?? 0]?.isProtected == true {
+            var job = DeploymentRequest.Job(key, .keep)
+            job.expectedFence = cache.keys[key]?.record.fence
+            job.onlyReverts = true
+            return [job]
+        }
         var seen = Set<Key>()
         let groups = named.filter { seen.insert($0.template ?? $0).inserted }.map {
             Self(of: $0, cache, at: now)
@@ -138,33 +151,55 @@ package struct RollbackGroup {
             for group in groups {
                 jobs += try group.jobs(group.members, base: base, as: role) {
                     $0.revision(before: base)
-                }
+                }.map(group.notingDeletion)
             }
         }
-        try Self.refuseRenamed(among: jobs, cache, at: now)
         return jobs
     }
 
-    /// Throws if a deleted job would return beside a later job of its set that has its command.
-    private static func refuseRenamed(
-        among jobs: [DeploymentRequest.Job], _ cache: ClusterCache, at now: WallTime
-    ) throws(Refusal) {
-        let deleted = jobs.filter { $0.target.set != nil && $0.target.spec?.hasOwnProcess == true }
-        guard !deleted.isEmpty else { return }
-        let byCommand = Dictionary(grouping: deleted) { $0.target.spec?.unversionedCommand }
-        for (key, cached) in cache.keys.sorted(by: { $0.key < $1.key }) {
-            guard let new = cached.record.job, let set = new.revision?.set, !new.isStoppedByUser,
-                let old = byCommand[new.spec.unversionedCommand]?.first(where: {
-                    $0.target.set == set && $0.key.template ?? $0.key != key.template ?? key
-                }),
-                let last = Self(of: old.key, cache, at: now).revisions(of: old.key).first,
-                !Self(of: key, cache, at: now).exists(before: last.position + 1)
-            else { continue }
-            throw Refusal(
-                why: "'\(old.key)' would run beside '\(key)', which has its command",
-                next:
-                    "apply the jobs file that you want with --prune, or first run 'holdfast delete \(shell: key)'",
-                isMissing: false)
+    /// Adds when a job that returns was deleted, unless nothing could have taken its place.
+    private func notingDeletion(_ job: DeploymentRequest.Job) -> DeploymentRequest.Job {
+        guard let member = self.members.first(where: { $0.key == job.key }),
+            member.record.job == nil,
+            let spec = job.target.spec, spec.hasOwnProcess || spec.maxInstances != nil,
+            !spec.isMigration(hasDependent: job.target.isComplete),
+            job.key.numberedPool == nil || !self.members.contains(where: { $0.record.job != nil })
+        else { return job }
+        var job = job
+        job.deletedAt = member.revisions.first?.deletion?.chosenAt ?? 0
+        return job
+    }
+
+    /// Refuses to revive a job beside a declared one that can run, and did not exist before the deletion.
+    static func refusal(
+        toRevive jobs: [DeploymentRequest.Job], _ cache: ClusterCache,
+        _ confirmed: [Key: KeyRecord],
+        at now: WallTime
+    ) -> JobSetPlan.Refusal? {
+        // mutant c37SuccessorIsFound: return nil
+        guard let old = jobs.min(by: { $0.deletedAt ?? .max < $1.deletedAt ?? .max }),
+            let position = old.deletedAt
+        else { return nil }
+        let named = Set(jobs.map(\.key))
+        let successor = Set(cache.keys.keys).union(confirmed.keys).filter { key in
+            guard let record = confirmed[key] ?? cache.keys[key]?.record, !named.contains(key)
+            else { return false }
+            // A job that is about to be created, or is still exiting, leaves no trace of its age.
+            guard let job = record.job else { return record.awaitsCreation || record.holder != nil }
+            guard record.canRun, let release = job.revision?.lineage.release,
+                2 * release >= position
+            else { return false }
+            let group = Self(of: key, cache, at: now)
+            return key.numberedPool != nil
+                ? !group.exists(before: position)
+                : group.members.first { $0.key == key }?.revision(before: position) == nil
+        }.min()
+        return successor.map {
+            JobSetPlan.Refusal(
+                why:
+                    "'\(old.key)' would run beside '\($0)', which was created when or after it was deleted",
+                next: "apply the earlier jobs file with --prune; if both may run, insist with "
+                    + "'holdfast undo \(shell: old.key) --to \(shell: old.restoredRevision ?? 1)'")
         }
     }
 

@@ -28,8 +28,13 @@ extension ClusterCache {
         guard !spec.placement.isUnrestricted, let holder = record.holder,
             !self.isClosed(holder.session)
         else { return nil }
+        return self.placementObstacle(to: spec)
+    }
+
+    /// Returns why no host that is up could run a job.
+    package func placementObstacle(to spec: JobSpec) -> String? {
         // A service that has run before also returns to a drained host (C9).
-        return PlacementOrder.obstacle(
+        PlacementOrder.obstacle(
             to: spec.placement, among: self.servers { session, _ in session.isOpen })
     }
 

@@ -4,7 +4,7 @@ import HoldfastRecords
 
 /// Ends the keys of a template that was stopped, restarted or deleted, and forgets unused failed keys (C38).
 ///
-/// The first live voter does this work. Its cached template may be older than a key, so a quorum read decides.
+/// It also notes in the template whether its keys work (C37). The first live voter does this work. Its cached template may be older than a key, so a quorum read decides.
 struct TemplateKeyController: Controller {
     /// A key as it was cached before its template was read.
     struct Suspect: Sendable {
@@ -20,7 +20,8 @@ struct TemplateKeyController: Controller {
 
     /// A request for a template, which is a read if it has suspects.
     struct Tag: Sendable {
-        let template: Key
+        /// It is `nil` for a note, whose response does not matter.
+        let template: Key?
         var suspects: [Suspect] = []
     }
 
@@ -34,6 +35,9 @@ struct TemplateKeyController: Controller {
     /// The keys that a read has shown to be obsolete, by template.
     private var obsolete: [Key: [Suspect]] = [:]
 
+    /// The definitions of the latest key of each template that has ended well, and that has failed.
+    private var results: [Key: [Bool: JobSpec]] = [:]
+
     init(retention: Duration) { self.retention = retention }
 
     var interval: Duration? { self.templates.isEmpty ? nil : .seconds(2) }
@@ -41,14 +45,24 @@ struct TemplateKeyController: Controller {
     mutating func observe(_ update: Learner.Update) -> Bool {
         guard case .key(let key, let before, let now) = update else { return false }
         if now.record.isTemplateKey, let template = key.template { self.templates.insert(template) }
+        if let before, before.isTemplateKey, before.holder != nil, now.record.holder == nil,
+            let template = key.template, let status = now.record.lastOutcome?.status
+        {
+            let hasFailed = now.record.isFailedTemplateKey
+            if hasFailed || before.holder?.isReady == true && status != .interrupted {
+                self.results[template, default: [:]][!hasFailed] = before.job?.spec
+            }
+            return hasFailed
+        }
         return before?.isTemplate == true && before?.job != now.record.job
     }
 
     mutating func receive(_ response: NodeResponse, for tag: Tag) -> Bool {
-        let count = self.outstandingCounts[tag.template, default: 1] - 1
-        self.outstandingCounts[tag.template] = count > 0 ? count : nil
+        guard let name = tag.template else { return false }
+        let count = self.outstandingCounts[name, default: 1] - 1
+        self.outstandingCounts[name] = count > 0 ? count : nil
         guard !tag.suspects.isEmpty, case .chosen(let template) = response else { return false }
-        self.obsolete[tag.template] = tag.suspects.filter { $0.isObsolete(under: template) }
+        self.obsolete[name] = tag.suspects.filter { $0.isObsolete(under: template) }
         return true
     }
 
@@ -57,29 +71,59 @@ struct TemplateKeyController: Controller {
         self.templates = self.templates.filter {
             cache.templateKeys[$0].map { !$0.held.isEmpty || !$0.unheld.isEmpty } == true
         }
+        let results = exchange(&self.results, with: [:])
         guard cache.isComplete, cache.isFirstVoter(at: now) else { return [] }
-        return self.templates.sorted().flatMap { template -> [ControllerRequest<Tag>] in
-            guard self.outstandingCounts[template] == nil, let index = cache.templateKeys[template]
-            else { return [] }
-            let expired = index.unheld.sorted().compactMap { key -> (Key, Token)? in
-                guard let cached = cache.keys[key],
-                    now.clocks.voterElapsed(since: cached.learnedAt) > self.retention
-                        + cached.record.delay
-                else { return nil }
-                return (key, cached.record.token)
-            }
-            var requests = (obsolete[template]?.map { ($0.key, $0.token) } ?? expired).map {
-                ControllerRequest.node(
-                    .change($0, .automatic(.forget($1))), Tag(template: template))
-            }
-            let suspects =
-                obsolete[template] == nil ? Self.suspects(of: template, index, cache) : []
-            if !suspects.isEmpty {
-                requests.append(.node(.read(template), Tag(template: template, suspects: suspects)))
-            }
-            self.outstandingCounts[template] = requests.isEmpty ? nil : requests.count
-            return requests
+        let notes = self.templates.union(results.keys).sorted().compactMap {
+            self.note(on: $0, results[$0] ?? [:], cache, at: now)
         }
+        return notes
+            + self.templates.sorted().flatMap { template -> [ControllerRequest<Tag>] in
+                guard self.outstandingCounts[template] == nil,
+                    let index = cache.templateKeys[template]
+                else { return [] }
+                let expired = index.unheld.sorted().compactMap { key -> (Key, Token)? in
+                    guard let cached = cache.keys[key],
+                        now.clocks.voterElapsed(since: cached.learnedAt) > self.retention
+                            + cached.record.delay
+                    else { return nil }
+                    return (key, cached.record.token)
+                }
+                var requests = (obsolete[template]?.map { ($0.key, $0.token) } ?? expired).map {
+                    ControllerRequest.node(
+                        .change($0, .automatic(.forget($1))), Tag(template: template))
+                }
+                let suspects =
+                    obsolete[template] == nil ? Self.suspects(of: template, index, cache) : []
+                if !suspects.isEmpty {
+                    requests.append(
+                        .node(.read(template), Tag(template: template, suspects: suspects)))
+                }
+                self.outstandingCounts[template] = requests.isEmpty ? nil : requests.count
+                return requests
+            }
+    }
+
+    /// Returns the request that tells a template something new about the keys of its present revision.
+    private func note(
+        on template: Key, _ results: [Bool: JobSpec], _ cache: ClusterCache, at now: EventTime
+    ) -> ControllerRequest<Tag>? {
+        guard let record = cache.keys[template]?.record, let spec = record.specForKeys,
+            let release = record.job?.revision?.lineage.release,
+            AutomaticJobChange.noteKey(release: release, hasWorked: true).affects(record),
+            cache.host(earlierThan: "1.0.0-rc4") == nil
+        else { return nil }
+        let (index, time) = (cache.templateKeys[template], cache.clusterTime(at: now))
+        let hasWorked =
+            results[true] == spec
+            || (index?.held[spec] ?? []).contains {
+                cache.keys[$0]?.record.revisionStatus(tasks: nil, at: time) == .good
+            }
+        let hasFailed =
+            results[false] == spec
+            || (index?.failed ?? []).contains { cache.keys[$0]?.record.job?.spec == spec }
+        let change = AutomaticJobChange.noteKey(release: release, hasWorked: hasWorked)
+        guard hasWorked || hasFailed, change.affects(record) else { return nil }
+        return .node(.change(template, .automatic(change)), Tag(template: nil))
     }
 
     private static func suspects(of template: Key, _ index: TemplateKeyIndex, _ cache: ClusterCache)

@@ -6,7 +6,7 @@ package import HoldfastCore
 ///        │           └──▶ (reverting ──▶) failed
 ///        └──▶ abandoned
 ///
-/// An open deployment can also be superseded, unless it is committed and reverts on failure.
+/// An open deployment can also be superseded, unless it `isProtected`.
 package struct Deployment: Hashable, Sendable {
     package enum Kind: UInt8, Hashable, Sendable, CaseIterable {
         case apply = 1
@@ -70,6 +70,10 @@ package struct Deployment: Hashable, Sendable {
     /// Whether an earlier deployment was staging when this one opened, so that no job may be skipped.
     package var followsStaging = false
     package var isCommitted = false
+    /// Whether the deployment drops a job that could run beside a new one (C41).
+    package var prunes = false
+    /// Whether such jobs are being deleted for their successors, which no other failure holds back.
+    package var isReplacing = false
     /// Whether every change that waits for nothing has been made.
     package var isLaunched = false
     /// Whether every new definition has worked, which only 1.0.0-rc2 reads.
@@ -97,6 +101,18 @@ package struct Deployment: Hashable, Sendable {
     }
 
     package var isOpen: Bool { self.state.rawValue < State.succeeded.rawValue }
+
+    /// Whether no other deployment may supersede this one.
+    package var isProtected: Bool {
+        // mutant c41PruningIsProtected: false
+        let prunes = self.prunes
+        return self.isOpen && self.isCommitted && (self.options.revertsOnFailure || prunes)
+    }
+
+    fileprivate static let trailingFields: [OptionalFieldCodec<Self>] = [
+        .init(128, \.prunes, .bool, default: false),
+        .init(129, \.isReplacing, .bool, default: false),
+    ]
 
     /// Enters a later state.
     package mutating func enter(_ state: State, because failure: String? = nil, at now: WallTime) {
@@ -236,6 +252,7 @@ extension ByteWriter {
         for text in [row.culprit?.text, row.subject, row.failure, row.waitsFor] {
             self.write(text) { $0.write($1) }
         }
+        self.write(trailing: Deployment.trailingFields, of: row)
         self.write(row.unknownFields)
     }
 }
@@ -263,6 +280,7 @@ extension ByteReader {
         (row.subject, row.failure, row.waitsFor) = (
             try self.runMessage(), try self.runMessage(), try self.runMessage()
         )
+        row = try self.read(trailing: Deployment.trailingFields, into: row)
         row.unknownFields = try self.finishWithUnknownFields()
         return row
     }

@@ -122,6 +122,26 @@ extension KeyRecord {
             && job.spec.isMigration(hasDependent: hasDependent || self.mark?.hasDependent == true)
     }
 
+    /// Whether a tick or a manual run is in progress, which a deployment lets finish (C41).
+    package var runsTick: Bool { self.isScheduled && self.holder != nil && self.shouldRun }
+
+    /// Whether the job has a process or can get one, unlike a queue or a job that has finished.
+    package var canRun: Bool {
+        guard let spec = self.job?.spec else { return self.awaitsCreation }
+        return self.isTemplate
+            || spec.hasOwnProcess
+                && !(spec.isOneTime && self.idleReason == .finished && self.holder == nil)
+    }
+
+    /// Whether the job's one run has reported a failure or has not begun, so that `apply` may repeat it (C35).
+    package var hasRepeatableFailure: Bool {
+        guard self.awaitsSuccess, self.idleReason == .finished, self.holder == nil,
+            let run = self.standingFailure, run.status == .failed
+        else { return false }
+        if case .exited = run.termination, run.cause == .spontaneous { return true }
+        return run.failedBeforeCommand
+    }
+
     /// The last run, if it has left the present definition of a job without a schedule failed.
     package var standingFailure: RunOutcome? {
         guard let last = self.lastOutcome, last.token > self.definitionToken, !self.isScheduled,
@@ -147,6 +167,12 @@ extension KeyRecord {
             self.totals = self.totals ?? RunTotals()
             // mutant c37CutShortHasFailed: do { if phase == .started { self.mark?.isClosed = true; return } }
             self.totals?.definitionRuns.hasFailed = true
+        }
+        // C41: an adopted job must not stay behind in its old set.
+        // mutant c41OnlyCommitMovesSet: true
+        let movesSet = isCommitted
+        if movesSet, let target = mark.target, target.movesSet(of: self.job) {
+            self.job?.revision?.set = target.set
         }
         (mark.isClosed, mark.target) = (true, nil)
         self.mark = mark
@@ -192,18 +218,18 @@ extension KeyRecord {
 }
 
 extension JobSpec {
-    /// The words of the command without what a release changes: the image's tag, and directories with a digit.
-    ///
-    /// A new job that shares them with an undeclared one counts as renamed.
-    package var unversionedCommand: [Substring] {
-        let image = self.container?.image.split(separator: "/").last?.prefix { !":@".contains($0) }
-        let words = (self.container?.command ?? self.command).flatMap { $0.split(separator: " ") }
-        // A word with a colon may name a host.
-        let paths = words.map { $0.contains(":") ? [$0] : $0.split(separator: "/") }
-        return [image ?? ""]
-            + paths.flatMap {
-                $0.dropLast().filter { !$0.contains(where: \.isNumber) } + $0.suffix(1)
-            }
+    /// Returns whether a run of `other` would repeat what a run of this specification does (C35).
+    package func hasSameWork(as other: JobSpec) -> Bool {
+        func work(_ spec: JobSpec) -> JobSpec {
+            var work = JobSpec(
+                command: spec.command, environment: spec.environment, directory: spec.directory,
+                user: spec.user)
+            (work.container, work.plan.environmentFiles) = (
+                spec.container, spec.plan.environmentFiles
+            )
+            return work
+        }
+        return work(self) == work(other)
     }
 
     /// Returns whether a run of this specification ends if `new` replaces it.

@@ -43,6 +43,8 @@ package struct DeploymentStep: Hashable, Sendable {
         package var isStranded = false
         /// The highest number among the job's saved revisions.
         package var revisionFloor: UInt64 = 0
+        /// Whether a change waits for this unchanged job, which therefore runs again if it has failed (C35).
+        package var repeatsFailure = false
 
         package init() {}
     }
@@ -108,6 +110,9 @@ package struct DeploymentStep: Hashable, Sendable {
         where isCurrent && (phase != mark.attempt.phase || mark.attempt.hasRelapsed):
             if phase == .succeeded, mark.attempt.hasRelapsed {
                 (mark.attempt.hasRelapsed, mark.attempt.failedRun) = (false, nil)
+            }
+            if let target = mark.target, target.movesSet(of: record.job) {
+                next.job?.revision?.set = target.set
             }
             (mark.attempt.phase, mark.attempt.note, mark.target) = (phase, note, nil)
             if phase == .succeeded, record.isServing { mark.provenToken = record.token }
@@ -190,6 +195,7 @@ extension KeyRecord {
         guard var mark = self.mark, let target = mark.target else { return .keep(.already) }
         var next = self
         if self.isInterruptedByMark {
+            if mark.attempt.change == .delete, self.runsTick { return .keep(.running) }
             // mutant c35MigrationIsNotReplaced: false
             if self.runsMigration(hasDependent: promotion.hasDependent) { return .keep(.running) }
             // mutant c32DeploymentNeedsTurn: false
@@ -200,6 +206,9 @@ extension KeyRecord {
                 next.mark = mark
                 return .write(next)
             }
+        }
+        if promotion.repeatsFailure, self.hasRepeatableFailure, mark.attempt.change == .keep {
+            mark.attempt.change = .restart
         }
         next.mark = nil
         // The mark makes this step recognizable, so it needs no nonce of its own (P9).
@@ -310,7 +319,7 @@ extension ByteWriter {
             self.write(UInt8(2))
             self.write(target)
         case .promote(let promotion):
-            self.write(UInt8(3))
+            self.write(UInt8(promotion.repeatsFailure ? 8 : 3))
             self.write(promotion.hasDependent)
             self.write(promotion.hasHost)
             self.write(promotion.isStranded)
@@ -356,8 +365,9 @@ extension ByteReader {
             }
             return .stage(target, staging)
         case 2: return .revert(try self.deploymentTarget(EncodedJobSpec.init(bytes:)))
-        case 3:
+        case 3, 8:
             var promotion = DeploymentStep.Promotion()
+            promotion.repeatsFailure = tag == 8
             (promotion.hasDependent, promotion.hasHost) = (try self.bool(), try self.bool())
             (promotion.isStranded, promotion.revisionFloor) = (
                 try self.bool(), try self.smallCounter()

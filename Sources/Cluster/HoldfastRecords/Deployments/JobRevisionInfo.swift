@@ -23,6 +23,11 @@ package struct JobRevisionInfo: Hashable, Sendable {
         self.lineage = lineage
     }
 
+    /// Returns whether `apply` reads the file with this name if it is given its directory.
+    package static func isJobsFile(_ name: some StringProtocol) -> Bool {
+        !name.hasPrefix(".") && (name.hasSuffix(".yaml") || name.hasSuffix(".yml"))
+    }
+
     /// Returns the reason why `set` is not a valid name of a set, or `nil` if it is valid.
     package static func validationError(forSet set: String) -> String? {
         let isValid =

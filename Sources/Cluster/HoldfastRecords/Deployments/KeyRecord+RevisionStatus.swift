@@ -14,7 +14,6 @@ extension KeyRecord {
         guard let job = self.job else { return .untested }
         // The cluster alerts have no run that could fail.
         if job.spec.isClusterAlerts { return .good }
-        if self.isTemplate { return .untested }
         if job.spec.queue != nil {
             guard let since = job.revision?.appliedAt else { return .untested }
             if let start = tasks?.lastSuccessStart, start >= since { return .good }

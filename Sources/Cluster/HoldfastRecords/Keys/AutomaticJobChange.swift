@@ -1,6 +1,6 @@
 package import HoldfastCore
 
-/// A start, restart or stop of a job that no user has requested.
+/// A change of a job that no user has requested.
 ///
 /// None of these changes affects a job that a user has stopped (C23).
 package enum AutomaticJobChange: Hashable, Sendable {
@@ -20,6 +20,8 @@ package enum AutomaticJobChange: Hashable, Sendable {
     case stopIdle(Token)
     /// Deletes an ended job from `run`, or ends a template's key, unless it has run since this token.
     case forget(Token)
+    /// Notes in a stored template how a key has run under the revision of this deployment (C37).
+    case noteKey(release: UInt64, hasWorked: Bool)
 
     /// Returns whether this change would modify `record`.
     package func affects(_ record: KeyRecord) -> Bool {
@@ -27,6 +29,11 @@ package enum AutomaticJobChange: Hashable, Sendable {
         if case .forget(let token) = self {
             return record.token == token && job.isTransient && !record.awaitsUser
                 && (record.isTemplateKey || record.holder == nil && !record.shouldRun)
+        }
+        if case .noteKey(let release, let hasWorked) = self {
+            let runs = record.totals?.definitionRuns ?? DefinitionRuns()
+            return record.isTemplate && job.revision?.lineage.release == release
+                && !runs.hasSucceeded && (hasWorked || !runs.hasFailed)
         }
         guard !record.isTemplateKey else { return false }
         // mutant c23StoppedJobStaysStopped: true
@@ -41,7 +48,7 @@ package enum AutomaticJobChange: Hashable, Sendable {
         case .startForLookup: isStartable
         case .restart: job.isWanted && record.idleReason != .held && !record.runsMigration()
         case .stopIdle(let token): isOnDemand && job.isWanted && record.token == token
-        case .forget: false
+        case .forget, .noteKey: false
         }
     }
 }
@@ -59,6 +66,10 @@ extension ByteWriter {
         case .forget(let token):
             self.write(UInt8(6))
             self.write(token)
+        case .noteKey(let release, let hasWorked):
+            self.write(UInt8(7))
+            self.write(release)
+            self.write(hasWorked)
         }
     }
 }
@@ -72,6 +83,7 @@ extension ByteReader {
         case 4: return .restart
         case 5: return .stopIdle(try self.counter())
         case 6: return .forget(try self.counter())
+        case 7: return .noteKey(release: try self.counter(), hasWorked: try self.bool())
         default: throw .unknown
         }
     }

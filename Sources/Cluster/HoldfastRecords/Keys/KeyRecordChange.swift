@@ -214,6 +214,13 @@ package enum KeyRecordChange: Hashable, Sendable {
                 job.isWanted = false
                 return Self.write(job, request, &next)
             }
+            if case .noteKey(_, let hasWorked) = change {
+                var totals = next.totals ?? RunTotals()
+                totals.definitionRuns.hasSucceeded = hasWorked
+                totals.definitionRuns.hasFailed = totals.definitionRuns.hasFailed || !hasWorked
+                (next.totals, next.lastRequest) = (totals, request)
+                return .write(next)
+            }
             if case .forget = change {
                 next.retireTemplateKey()
                 next.lastRequest = request
@@ -426,8 +433,14 @@ package enum KeyRecordChange: Hashable, Sendable {
         }
         next.endSchedule()
         next.clearOutcomeOfDeletedJob()
-        next.prepare(for: spec)
-        let isSame = next.job?.spec.isRunEquivalent(to: spec) == true
+        // C35: a job that has done its work only runs again for other work.
+        // mutant c35SuccessOutlastsSettings: false
+        let keepsSuccess =
+            next.isComplete && next.holder == nil && !next.shouldRun && spec.isOneTime
+            && !isTransient && next.job?.isTransient == false
+            && next.job?.spec.hasSameWork(as: spec) == true
+        if !keepsSuccess { next.prepare(for: spec) }
+        let isSame = keepsSuccess || next.job?.spec.isRunEquivalent(to: spec) == true
         // A change that restarts no running job must not repeat a finished one either.
         let staysFinished =
             isSame && !isTransient && next.job?.isTransient == false && next.idleReason == .finished

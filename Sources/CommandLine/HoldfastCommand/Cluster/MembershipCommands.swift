@@ -444,7 +444,9 @@ struct BalanceCommand: ParsableCommand {
 
     /// Says that no move is planned, and names the running jobs that could not be considered.
     private static func idleText(_ client: HoldfastClient) throws -> String {
-        let fixed = try client.keysWithDefinitions().filter {
+        var keys: [KeyDocument] = []
+        try client.forEachPage(matching: nil, withJobs: true) { keys += $0 }
+        let fixed = keys.filter {
             $0.host != nil && $0.neverRestarts && !ReservedKeyPrefixes.contains($0.key)
         }
         guard !fixed.isEmpty else { return "the cluster is already balanced" }

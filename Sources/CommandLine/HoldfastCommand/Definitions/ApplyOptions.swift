@@ -34,6 +34,15 @@ struct ApplyOptions: ParsableArguments {
 
     @OptionGroup var connection: ConnectionOptions
 
+    /// The options that affect the deployment, as words of a command.
+    var words: [String] {
+        (self.noWait ? ["--no-wait"] : [])
+            + (self.timeout.map { ["--timeout", DurationFormat.format($0)] } ?? [])
+            + (self.minHealthyTime.map {
+                ["--min-healthy-time", $0 == .zero ? "0" : DurationFormat.format($0)]
+            } ?? [])
+    }
+
     func deploymentOptions(autoRevert: Bool = false) throws(CommandFailure) -> DeploymentOptions {
         let time =
             if let time = self.minHealthyTime { time } else { try Self.defaultMinHealthyTime() }

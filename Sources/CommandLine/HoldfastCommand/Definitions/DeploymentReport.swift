@@ -45,7 +45,11 @@ struct DeploymentReport {
         let replaced = changed.filter { existing.contains(ByteEqualString($0)) }
         let names = replaced.isEmpty ? rows.filter(\.isModified).map(\.key) : replaced
         guard !names.isEmpty else { return nil }
-        guard names.count <= Self.maxAdvisedNames else {
+        // The deletion of a new job would not bring its predecessor back.
+        let isReplacement =
+            rows.contains { $0.outcome == .created }
+            && rows.contains { $0.outcome == .deleted && name($0) == $0.key }
+        guard names.count <= Self.maxAdvisedNames, !isReplacement else {
             return "take it back by applying the previous files"
         }
         return replaced.isEmpty
@@ -111,11 +115,12 @@ struct DeploymentReport {
             )
         }
         let pruned = rows.filter { self.deletions.contains(ByteEqualString($0.key)) }
-        for row in pruned { if let reason = row.error { warn(row, "is not pruned: \(reason)") } }
-        if !pruned.isEmpty, deployment.state == .succeeded {
-            Output.error(
-                "holdfast: \(Formatting.count(pruned.count { $0.outcome == .deleted }, "job")) deleted"
-            )
+        for row in pruned where row.reverted == nil {
+            if let reason = row.error { warn(row, "is not pruned: \(reason)") }
+        }
+        let count = pruned.count { $0.outcome == .deleted && $0.reverted != true }
+        if count > 0, deployment.ended != nil {
+            Output.error("holdfast: \(Formatting.count(count, "job")) deleted")
         }
         for row in rows where deployment.state == .failed {
             let name = TerminalSanitizer.shellQuote(row.key)
@@ -172,6 +177,9 @@ struct DeploymentReport {
                 exitStatus: .negative)
         }
         var hint = self.hint(first, blocksOthers: count > 0)
+        if rows.contains(where: { $0.outcome == .deleted }), first.outcome == .created {
+            hint += "; to get the deleted jobs back, apply the previous files with --prune"
+        }
         if self.reverts, first.outcome == .unchanged {
             let name = (try? Key(first.key))?.template?.text ?? first.key
             hint +=
@@ -194,6 +202,9 @@ struct DeploymentReport {
         case .running? where row.failedRun == nil && row.status?.last?.hasSucceeded != true:
             return "run this command again to keep waiting"
         case .stopped?: return "run 'holdfast start \(shell: key)', then run this command again"
+        case .finished?
+        where blocksOthers && row.failedRun?.code != nil && row.failedRun?.cause == nil:
+            return "see 'holdfast show \(shell: key)'; to repeat it, run this command again"
         case .finished? where blocksOthers:
             return
                 "see 'holdfast show \(shell: key)'; to repeat it unchanged, run 'holdfast start \(shell: key)' "

@@ -26,21 +26,6 @@ package enum JobSetIdentity {
         return String(decoding: name.prefix { $0 != 0 }, as: UTF8.self) + ":/" + path(parts[...])
     }
 
-    /// Returns whether two sets are one file, which was applied from two places.
-    ///
-    /// That holds for one absolute path on two hosts. It also holds for one file name on two hosts,
-    /// if both `shareJob` with an equal definition. Two Git repositories never share a file.
-    static func isSameFile(_ old: String, _ new: String, shareJob: Bool) -> Bool {
-        let (old, new) = (
-            old.split(separator: ":", maxSplits: 1), new.split(separator: ":", maxSplits: 1)
-        )
-        guard old.count == 2, new.count == 2, old[0] != new[0],
-            old[1].hasPrefix("/") || new[1].hasPrefix("/")
-        else { return false }
-        return old[1] == new[1]
-            || shareJob && old[1].split(separator: "/").last == new[1].split(separator: "/").last
-    }
-
     /// Reads the origin from Git's files.
     ///
     /// The `git` program is not used. It may be missing, and it refuses another user's repository.

@@ -18,13 +18,17 @@ extension JobsFile {
     /// overlaps its next tick.
     func overlapNotes(_ client: HoldfastClient) throws -> [Diagnostic] {
         guard self.jobs.contains(where: { $0.spec.schedule != nil }) else { return [] }
+        return self.overlapNotes(
+            try client.send(.listTimers).timers.map { ($0.key, $0.typicalDurationSeconds) })
+    }
+
+    /// Returns those notes for the typical run times of some jobs.
+    func overlapNotes(_ times: [(key: String, seconds: Double?)]) -> [Diagnostic] {
         var typicalDurations: [Key: Duration] = [:]
-        let list = try client.send(.listTimers)
-        for timer in list.timers {
-            guard let seconds = timer.typicalDurationSeconds, let key = try? Key(timer.key) else {
-                continue
+        for case (let name, let seconds?) in times {
+            if let key = try? Key(name) {
+                typicalDurations[key] = .milliseconds(Int64(seconds * 1000))
             }
-            typicalDurations[key] = .milliseconds(Int64(seconds * 1000))
         }
         return self.overlapWarnings(typicalDurations)
     }

@@ -18,8 +18,7 @@ struct JobsFileInputs {
     /// Standard input and pipes have none, unless the command line names a set.
     private(set) var sets: [String: String] = [:]
     /// The set prefixes of the directories, which also cover files that no longer exist.
-    private var directoryPrefixes: [String] = []
-    private var setNames: Set<String> = []
+    private(set) var directoryPrefixes: [String] = []
 
     /// Reads the files, each once.
     ///
@@ -44,7 +43,6 @@ struct JobsFileInputs {
                 self.sets[InputFile.displayName(name)] = set ?? identity
             }
         }
-        self.setNames = Set(self.sets.values)
     }
 
     /// Parses the files.
@@ -52,23 +50,15 @@ struct JobsFileInputs {
     /// - Throws: `InvalidConfigFileError` with the errors of all files.
     func parse() throws(InvalidConfigFileError) -> JobsFile { try JobsFile.merging(self.files) }
 
-    /// Returns whether `--prune` applies to the jobs of `set`.
-    func covers(_ set: String) -> Bool {
-        self.setNames.contains(set)
-            || self.directoryPrefixes.contains { prefix in
-                let name = set.dropFirst(prefix.count)
-                return set.hasPrefix(prefix) && !name.contains("/") && Self.isJobsFile(name)
-            }
-    }
-
-    /// Checks that the sets have valid names, and that every file has a set if `prunes` is true.
-    func checkSets(prunes: Bool) throws(CommandFailure) {
+    /// Checks that the sets have valid names, and that every file has a set if `option` or another file needs one.
+    func checkSets(for option: String?) throws(CommandFailure) {
+        let option = option ?? (self.sets.isEmpty ? nil : "a command with other files")
         for (name, _) in self.files {
             let why: String?
             if let set = self.sets[name] {
                 why = JobRevisionInfo.validationError(forSet: set)
             } else {
-                why = prunes ? "--prune needs a set, and a stream has no path to name one" : nil
+                why = option.map { "\($0) needs a set, and a stream has no path to name one" }
             }
             guard let why else { continue }
             throw CommandFailure(
@@ -90,10 +80,6 @@ struct JobsFileInputs {
         return JobSetIdentity.prefix(ofDirectory: path[..<start] + ".").map { $0 + path[start...] }
     }
 
-    private static func isJobsFile(_ name: some StringProtocol) -> Bool {
-        !name.hasPrefix(".") && (name.hasSuffix(".yaml") || name.hasSuffix(".yml"))
-    }
-
     /// Returns the paths of the jobs files in a directory, sorted by name.
     private static func jobsFiles(in directory: String) throws(CommandFailure) -> [String] {
         guard let names = try? FileManager.default.contentsOfDirectory(atPath: directory) else {
@@ -102,41 +88,11 @@ struct JobsFileInputs {
                 next: "check the path and its permissions", exitStatus: .badData)
         }
         let prefix = directory.hasSuffix("/") ? directory : directory + "/"
-        let paths = names.filter { Self.isJobsFile($0) }.sorted().map { prefix + $0 }
+        let paths = names.filter { JobRevisionInfo.isJobsFile($0) }.sorted().map { prefix + $0 }
         // An empty checkout or an unmounted volume must not prune every job.
         guard paths.isEmpty else { return paths }
         throw CommandFailure(
             summary: "cannot use \(directory)", why: "the directory has no *.yaml or *.yml file",
             next: "check the path; subdirectories are not searched", exitStatus: .badData)
-    }
-}
-
-/// The arguments of `apply` and `diff` that select the files and the jobs to prune.
-struct JobSetOptions: ParsableArguments {
-    @Argument(help: JobsFileInputs.argumentHelp, completion: .file(extensions: ["yaml", "yml"]))
-    var files: [String]
-
-    @Flag(help: "Delete the jobs that these files declared earlier and no longer contain.")
-    var prune = false
-
-    @Option(
-        help: .init(
-            "Put the jobs in the set with this name. (default: one set for each file)",
-            valueName: "name"))
-    var set: String?
-
-    func validate() throws {
-        if let why = self.set.flatMap(JobRevisionInfo.validationError(forSet:)) {
-            throw ValidationError(why)
-        }
-    }
-
-    /// Reads the files.
-    ///
-    /// - Throws: `CommandFailure` if a file cannot be read, or lacks the set that it needs.
-    func read() throws(CommandFailure) -> JobsFileInputs {
-        let inputs = try JobsFileInputs(self.files, set: self.set)
-        try inputs.checkSets(prunes: self.prune)
-        return inputs
     }
 }

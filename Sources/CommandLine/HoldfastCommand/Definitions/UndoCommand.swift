@@ -17,7 +17,8 @@ struct UndoCommand: ParsableCommand {
             With --to, the first job gets that revision, and the others get what they had at that \
             time. For a pool, give a revision of its first instance.
 
-            If an open deployment of the jobs has --auto-revert, the command first reverts it.
+            If an open deployment of the jobs prunes or has --auto-revert, the command first reverts it. \
+            A deleted job returns only with --to if a job was created since, which may be its successor.
 
             The cluster performs the rollback like 'holdfast apply', and the restored definitions get \
             new revision numbers. A migration is not run again.
@@ -74,7 +75,19 @@ struct UndoCommand: ParsableCommand {
                 "holdfast: waiting for the revert of deployment \(watcher.deployment.number)")
             try watcher.follow(waits: true, remedy: nil) { _, _ in }
             CommandDeadline.restart()
-            watcher = try submit()
+            do {
+                watcher = try submit()
+            } catch let error as APIFailure
+                where error.exitStatus == .unknownKey && self.to == nil
+                && watcher.deployment.reverted == true
+            {
+                // The revert has deleted a new job, which has nothing to return to.
+                if self.options.json {
+                    try Output.json(ApplyResult(deployment: watcher.deployment, results: []))
+                }
+                return Output.error(
+                    "holdfast: deployment \(watcher.deployment.number) was reverted")
+            }
         }
         if self.to == nil, !watcher.rows.contains(where: \.isModified) {
             Output.error(

@@ -97,12 +97,28 @@ struct JobSelection {
         return pattern.isLiteral ? try Key(pattern.prefix) : nil
     }
 
-    /// Moves the jobs that are not running to the front, because their failure costs nothing.
-    mutating func sortRunningJobsLast() {
+    /// Puts each job after its dependencies, and otherwise first those that are not running.
+    ///
+    /// The failure of those costs nothing.
+    mutating func sortForRestart(_ client: HoldfastClient) throws {
+        for key in self.keys where self.statuses[key] == nil {
+            do throws(APIFailure) {
+                self.statuses[key] = try client.send(EndpointRequest(.getKey, key.text))
+            } catch {
+                guard error.exitStatus == .unknownKey else { throw error }
+            }
+        }
         let isRunning = { [statuses] (key: Key) in
             statuses[key].map { $0.works == true || $0.state == .running } ?? true
         }
-        self.keys = self.keys.filter { !isRunning($0) } + self.keys.filter(isRunning)
+        let keys = self.keys.filter { !isRunning($0) } + self.keys.filter(isRunning)
+        let jobs = keys.map { (key: $0, dependencies: self.dependencies(of: $0)) }
+        self.keys = jobs.dependencyLevels.flatMap { $0.sorted() }.map { keys[$0] }
+    }
+
+    /// Returns the dependencies of a job whose status is known.
+    func dependencies(of key: Key) -> [Key] {
+        self.statuses[key]?.job.map { DependencyGraph.Vertex($0).dependencies } ?? []
     }
 
     /// Acts on the jobs in turn, each with its own timeout, and stops at the first failure.

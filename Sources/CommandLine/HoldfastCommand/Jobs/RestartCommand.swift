@@ -13,13 +13,14 @@ struct RestartCommand: ParsableCommand {
             The current run is stopped before the new run starts. The output has the form 'HOST \
             PID'.
 
-            The command waits until the new run is ready. Without --timeout, it keeps waiting after \
-            30s for a run that is still within its 'stop.grace' or 'ready.timeout'.
+            The cluster restarts each job or pool as a deployment, which continues after Ctrl-C, and \
+            judges it as 'apply' does. A new run must become ready and stay so for 5s, or for \
+            HOLDFAST_MIN_HEALTHY_TIME. A migration must succeed. The instances of a pool restart one at a time, \
+            and none follows one that has failed or has exceeded --timeout.
 
-            Several jobs are restarted in turn, until one fails, and each line begins with the \
-            job's name. The cluster restarts the instances of a pool as a deployment: each must stay \
-            ready for 5s before the next one stops, even after Ctrl-C or with --no-wait. A pattern \
-            or a template does not select a job that is stopped, has finished, or has 'restart: never'.
+            Several jobs are restarted in turn, dependencies first, until one fails, and each line \
+            begins with the job's name. A pattern or a template does not select a job that is stopped, has \
+            finished, or has 'restart: never'.
 
             A job that a deployment is changing is not restarted, and neither is a running migration.
 
@@ -50,11 +51,16 @@ struct RestartCommand: ParsableCommand {
         var jobs = try JobSelection(self.keys, to: "restart", client) {
             ![.finished, .stopped].contains($0.phase) && !$0.neverRestarts
         }
-        jobs.sortRunningJobsLast()
+        try jobs.sortForRestart(client)
+        let dependencies = Set(jobs.keys.flatMap(jobs.dependencies))
         let pools = Dictionary(grouping: jobs.keys) { $0.template ?? $0 }
         try jobs.forEachUntilFailure(grouping: { $0.template ?? $0 }) { key in
-            if let pool = key.template, let instances = pools[pool], instances.count > 1 {
-                return try self.restart(instances, of: pool, client)
+            let members = pools[key.template ?? key] ?? [key]
+            guard members.count == 1, !Self.hasRunToJudge(key, jobs.statuses[key], client) else {
+                // Even with --no-wait, a dependent must not restart before its dependency has worked.
+                let waits =
+                    !self.waitOptions.noWait || members.contains(where: dependencies.contains)
+                return try self.restart(members, waits: waits, isNamed: !jobs.isSingle, client)
             }
             let document = try client.start(
                 key, "restart", self.waitOptions, with: EndpointRequest(.restartJob, key.text))
@@ -68,21 +74,25 @@ struct RestartCommand: ParsableCommand {
         try RunLocationPrinter.showOutcome(document, quiet: self.waitOptions.json, isNamed: isNamed)
     }
 
-    private func restart(_ instances: [Key], of pool: Key, _ client: HoldfastClient) throws {
+    private func restart(_ instances: [Key], waits: Bool, isNamed: Bool, _ client: HoldfastClient)
+        throws
+    {
         let options = DeploymentOptions(
             timeoutSeconds: self.waitOptions.limit?.inSeconds,
             minHealthySeconds: try ApplyOptions.defaultMinHealthyTime().inSeconds)
         let request = RestartRequest(keys: instances.map(\.text), options: options)
-        var watcher = try DeploymentWatcher(of: "the restart of \(pool)", client) {
+        var watcher = try DeploymentWatcher(
+            of: "the restart of \(instances[0].template ?? instances[0])", client
+        ) {
             try await $0.call(EndpointRequest(.restartJobs, body: request))
         }
-        try watcher.follow(waits: !self.waitOptions.noWait, remedy: nil) { rows, _ in
+        try watcher.follow(waits: waits, remedy: nil) { rows, _ in
             for row in rows where row.runs == true || self.waitOptions.noWait {
                 if let note = row.note {
                     Output.error("warning: \(TerminalSanitizer.shellQuote(row.key)) \(note)")
                 }
                 // The job has worked, whatever has happened since.
-                if let status = row.status { try? self.show(status, isNamed: true) }
+                if let status = row.status { try? self.show(status, isNamed: isNamed) }
             }
         }
         try watcher.requireOwnOutcome()
@@ -91,12 +101,29 @@ struct RestartCommand: ParsableCommand {
         if !rest.isEmpty { Output.error("holdfast: did not restart \(Formatting.names(rest))") }
         let failed = watcher.rows.first { $0.runs == false }
         let key = failed?.key ?? watcher.deployment.failedJob ?? instances[0].text
+        let isOnItsWay =
+            failed?.failedRun == nil
+            && failed?.status.map { ![.failed, .finished, .stopped].contains($0.phase) } == true
         throw CommandFailure(
-            summary: failed == nil ? "cannot restart '\(key)'" : "job '\(key)' failed",
+            summary: failed == nil
+                ? "cannot restart '\(key)'"
+                : "job '\(key)' " + (isOnItsWay ? "is not running" : "failed"),
             why: failed.map { "it " + DeploymentReport.failure($0) } ?? watcher.deployment.failure
                 ?? "",
             next: failed?.failedRun?.hint(for: key)
                 ?? "run 'holdfast show \(shell: key)' for the cause",
-            exitStatus: .negative)
+            exitStatus: isOnItsWay ? .notRunning : .negative)
+    }
+
+    /// Returns whether a restart gives a key a run of its own, unlike a schedule, a queue or a template and its keys.
+    private static func hasRunToJudge(_ key: Key, _ job: KeyDocument?, _ client: HoldfastClient)
+        -> Bool
+    {
+        guard let job, job.desiredState != .absent, job.timeZone == nil, job.tasks == nil,
+            !job.isTemplate,
+            !job.isClusterAlerts, !ReservedKeyPrefixes.contains(job.key)
+        else { return false }
+        guard job.revision == nil, let template = key.template else { return true }
+        return (try? client.send(EndpointRequest(.getKey, template.text)))?.isTemplate != true
     }
 }

@@ -22,7 +22,7 @@ struct PermissionTests {
         "GET /v1/sequences", "GET /v1/sequences/s", "GET /v1/sequences/s/map?number=1",
         "GET /v1/queues", "GET /v1/cluster/voters", "GET /v1/cluster/balance",
         "GET /v1/cluster/recover?lost=h2", "GET /v1/alerts", "GET /v1/keys/k/silence",
-        "GET /v1/queues/q",
+        "GET /v1/queues/q", #"PUT /v1/jobs?dry_run=1 {"jobs":[]}"#,
     ]
 
     /// Requests that hold a lock for a local process.

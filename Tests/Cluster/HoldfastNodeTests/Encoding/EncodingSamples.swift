@@ -172,6 +172,7 @@ enum EncodingSamples {
             .automatic(.startForDependent, request: nonce, at: time),
             .automatic(.stopIdle(7), request: nonce, at: time),
             .automatic(.forget(7), request: nonce, at: time),
+            .automatic(.noteKey(release: 7, hasWorked: true), request: nonce, at: time),
             .stopTemplateKey(JobSpec(command: ["worker"]), request: nonce),
             .pauseQueue(SchedulePause(since: time, until: time, note: "why"), request: nonce),
             .pauseQueue(nil, request: nonce),

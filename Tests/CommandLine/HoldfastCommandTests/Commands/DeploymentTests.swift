@@ -140,12 +140,12 @@ final class DeploymentTests {
         }
     }
 
-    @Test("A stop fails a deployment, whose revert restores the job's set and ends with the job")
+    @Test("A stop fails a deployment, whose revert ends with the job")
     func stoppedJob() throws {
         try self.write("a.yaml", jobs: "{x: {start: automatic}}")
         try self.run("apply a.yaml --min-healthy-time 0s")
-        try self.write("b.yaml", jobs: "{x: {start: automatic, nice: 1}}")
-        try self.run("apply b.yaml --min-healthy-time 1h --auto-revert --no-wait --yes")
+        try self.write("a.yaml", jobs: "{x: {start: automatic, nice: 1}}")
+        try self.run("apply a.yaml --min-healthy-time 1h --auto-revert --no-wait")
         try self.run("stop x")
         let row = try self.server.call(
             EndpointRequest(.getDeployment, "2").with(.wait, .seconds(60)))
@@ -156,39 +156,66 @@ final class DeploymentTests {
         #expect(try !self.run("status").contains("was reverted"))
     }
 
-    @Test("A renamed job is refused without --prune, and an undeclared one is always listed")
+    /// Runs a command that is refused, and returns the arguments of the one that its hint recommends.
+    private func hint(_ line: String, sourceLocation: SourceLocation = #_sourceLocation) throws
+        -> String
+    {
+        let output = try self.run(line, status: 65, sourceLocation: sourceLocation)
+        return String(try #require(output.firstMatch(of: /: holdfast (apply .*)/)).1)
+    }
+
+    @Test("C41: Dropping a job needs --prune, and undo does not revive it beside a later job")
     func renamedJob() throws {
-        try self.write("a.yaml", jobs: "{old: {}, other: {command: [/bin/echo]}}")
-        try self.run("apply a.yaml")
-        try self.write("a.yaml", jobs: "{new: {}}")
-        #expect(try self.run("diff a.yaml", status: 2).contains("'apply' would refuse"))
-        #expect(try self.run("apply a.yaml", status: 65).contains("'new' would run beside 'old'"))
         try self.write("a.yaml", jobs: "{old: {}}")
-        #expect(try self.run("diff a.yaml").contains("'other' is no longer declared"))
-        #expect(try self.run("apply a.yaml").contains("'other' is no longer declared"))
-        try self.write("a.yaml", jobs: "{new: {}}")
-        #expect(
-            try self.run("apply a.yaml --prune --yes").contains(
-                "'old' is stopped before 'new' starts"))
+        try self.run("apply a.yaml")
+        try self.write("a.yaml", jobs: "{new: {command: [/bin/echo]}}")
+        let plan = try self.run("diff a.yaml --json", status: 2)
+        #expect(plan.contains("\"deleted\"") && plan.contains("\"refusal\""))
+        let command = try self.hint("apply a.yaml")
+        #expect(try self.keys() == ["old"])
+        try self.run(command)
         #expect(try self.keys() == ["new"])
         #expect(try self.run("undo old", status: 1).contains("'old' would run beside 'new'"))
         try self.run("delete new")
         try self.run("undo old")
     }
 
-    @Test("A rename is recognized if the version changes too, but another program is no rename")
-    func renamedRelease() throws {
-        try self.write("a.yaml", jobs: "{old: {command: [/opt/shop/1.0/run]}}")
-        try self.run("apply a.yaml")
-        try self.write("a.yaml", jobs: "{new: {command: [/opt/shop/1.1/run]}}")
-        #expect(try self.run("apply a.yaml", status: 65).contains("'new' would run beside 'old'"))
-        for job in [
-            "new: {command: [/opt/blog/1.1/run]}", "a: {command: [/a, 'db://h1/x']}",
-            "b: {command: [/a, 'db://h2/x']}",
-        ] {
-            try self.write("a.yaml", jobs: "{\(job)}")
-            try self.run("apply a.yaml")
+    @Test(
+        "C41: The hint for a new release directory adopts all of its files, and deletes nothing unseen"
+    )
+    func releaseDirectories() throws {
+        for (release, name) in [("r1", "mail"), ("r2", "mailer")] {
+            try self.write("\(release)/web.yaml", jobs: "{web: {}}")
+            try self.write("\(release)/mail.yaml", jobs: "{\(name): {}}")
         }
+        try self.run("apply r1")
+        let command = try self.hint("apply r2 --prune --yes")
+        #expect(try self.run(command, status: 64).contains("  mail\n"))
+        for _ in 1...2 { try self.run(command + " --yes") }
+        #expect(try self.keys() == ["mailer", "web"])
+        #expect(try self.hint("apply r2") == "apply r2 --set web-jobs")
+        #expect(
+            try self.run("apply r1 --set web-jobs --adopt typo", status: 65).contains(
+                "no job belongs"))
+    }
+
+    @Test("C41: A new name lifts no pause or stop, and no dependency is dropped")
+    func refusedDrops() throws {
+        try self.write("a.yaml", jobs: "{db: {}, old: {start: automatic, schedule: '@yearly'}}")
+        try self.write("b.yaml", jobs: "{web: {depends_on: db}}")
+        try self.run("apply a.yaml b.yaml")
+        try self.write("a.yaml", jobs: "{old: {start: automatic, schedule: '@yearly'}}")
+        #expect(
+            try self.run("apply a.yaml --prune --yes", status: 65).contains("'web' depends on 'db'")
+        )
+        try self.write("a.yaml", jobs: "{db: {}, new: {}}")
+        for command in ["pause old", "resume old|stop old"] {
+            for line in command.split(separator: "|") { try self.run(String(line)) }
+            #expect(
+                try self.run("apply a.yaml --prune --yes", status: 65).contains(
+                    "holdfast delete old"))
+        }
+        #expect(try self.keys() == ["db", "old", "web"])
     }
 
     @Test("After a rename has failed, the earlier file brings all instances back")
@@ -197,7 +224,9 @@ final class DeploymentTests {
         try self.write("a.yaml", jobs: old)
         try self.run("apply a.yaml --min-healthy-time 0s")
         try self.write("a.yaml", jobs: "{new: {start: automatic, hosts: {require: {gpu: x}}}}")
-        try self.run("apply a.yaml --prune --yes --timeout 0.1s", status: 1)
+        try self.run("apply a.yaml --prune --yes", status: 65)
+        try self.write("a.yaml", jobs: "{new: {start: automatic, ready: notify}}")
+        try self.run("apply a.yaml --prune --yes --timeout 1s", status: 1)
         #expect(try self.run("undo old@", status: 1).contains("would run beside 'new'"))
         try self.write("a.yaml", jobs: old)
         #expect(
@@ -206,27 +235,21 @@ final class DeploymentTests {
         #expect(try self.keys() == ["old@1", "old@2"])
     }
 
-    @Test("A job that loses its alert command by moving to another file is named")
-    func movedWithoutAlert() throws {
-        try self.write("a.yaml", jobs: "{x: {on_failure: [/bin/true]}}")
-        try self.run("apply a.yaml")
-        try self.write("b.yaml", jobs: "{x: {}}")
-        #expect(try self.run("apply b.yaml --yes").contains("'x' has no 'on_failure'"))
-    }
-
-    @Test("A file changes the job of another only with both files, or after a confirmation")
+    @Test("C41: A file changes the job of another only with both files")
     func takeover() throws {
         for name in ["shop", "blog"] {
             try self.write("\(name)/jobs.yaml", jobs: "{backup: {command: [/bin/echo, \(name)]}}")
         }
         try self.run("apply shop/jobs.yaml")
-        #expect(try self.run("apply blog/jobs.yaml", status: 64).contains("shop/jobs.yaml"))
-        try self.run("apply blog/jobs.yaml --yes")
-        try self.write("blog/jobs.yaml", jobs: "{}")
+        #expect(try self.run("apply blog/jobs.yaml --yes", status: 65).contains("shop/jobs.yaml"))
+        try self.write("shop/jobs.yaml", jobs: "{}")
         try self.run("apply shop/jobs.yaml blog/jobs.yaml")
-        #expect(try self.pool() == "shop")
-        // The same path on another host is the same file.
-        try self.run("apply shop/jobs.yaml --set elsewhere:\(self.directory)/blog/jobs.yaml")
+        #expect(try self.pool() == "blog")
+        // The same path on another host is the same set, but only --adopt drops that host's jobs.
+        let elsewhere = "elsewhere:\(self.directory)/blog/jobs.yaml"
+        try self.run("apply blog/jobs.yaml --set \(elsewhere)")
+        try self.write("blog/jobs.yaml", jobs: "{feed: {}}")
+        #expect(try self.hint("apply blog/jobs.yaml --prune").hasSuffix("--adopt \(elsewhere)"))
         try self.write("blog/jobs.yaml", jobs: "{backup: {}}")
         try self.run("apply blog/jobs.yaml")
     }

@@ -62,7 +62,7 @@ extension EndToEndTests {
                 try cluster.expectCommand(
                     UITests.script(
                         #"""
-                        tick=$(get 'job?key=job' | grep -A3 run-tick | grep -om1 'name="detail" value="[^"]*' | cut -d '"' -f 4)
+                        tick=$(get 'job?key=job' | grep -B3 run-tick | grep -om1 'name="detail" value="[^"]*' | cut -d '"' -f 4)
                         press run-tick job "$(echo "$tick" | sed 's/+/%2B/')"
                         """#), prints: "Requested a run")
                 try cluster.retryUntilSuccess("sort ticks | uniq -d | grep .", within: 20)

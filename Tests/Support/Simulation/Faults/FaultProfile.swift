@@ -20,6 +20,8 @@ package enum FaultProfile: String, CaseIterable, Sendable {
     case schedules
     /// Operators run a chain of schedules by hand and open maintenance windows, during long outages.
     case ticks
+    /// Two pipelines rename, move, split, retry and undo the jobs of their sets.
+    case sets
     /// Clients write bound entries, while agents crash and the network is partitioned.
     case entries
     /// Many processes contend for locks, while hosts and agents fail and restart.
@@ -138,6 +140,14 @@ package enum FaultProfile: String, CaseIterable, Sendable {
             settings.hasTemplate = seed % 11 < 8
             return settings
         case .deployments: return Self.deployments(seed)
+        case .sets:
+            var settings = Self.short(
+                seed, keys: 1, seed % 3 == 0 ? { _ in } : Self.supervision(_:))
+            (settings.faultPhase, settings.convergencePhase) = (.seconds(80), .seconds(10))
+            (settings.tombstoneThreshold, settings.tombstoneGCInterval) = (1, .seconds(2))
+            (settings.hasSets, settings.plan.ignoredStopSignals) = (true, 0.5)
+            if seed % 9 == 4 { (settings.plan.loss, settings.plan.agentCrashes) = (0.1, 10) }
+            return settings
         case .addresses: return Self.addresses(seed)
         case .durations: return Self.durations(seed)
         case .releases: return Self.releases(seed)

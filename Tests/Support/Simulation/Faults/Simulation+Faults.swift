@@ -16,6 +16,7 @@ extension Simulation {
         self.stepOperators()
         self.checkMissedTicks()
         self.stepDeployments()
+        self.stepSets()
         self.stepAddresses()
         if self.haveFaultsEnded {
             if !self.hasConverged { self.lastUnconvergedAt = self.now }

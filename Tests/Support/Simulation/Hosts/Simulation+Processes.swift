@@ -32,7 +32,7 @@ extension Simulation {
         self.log(host, "child", "\(name) executes")
         self.startTask(host, name)
         self.startControlledJob(host, name)
-        if self.settings.hasSupervision || self.settings.hasDeployments
+        if self.settings.hasSupervision || self.settings.hasDeployments || self.settings.hasSets
             || self.settings.hasAddresses || self.settings.hasStoredTemplate
         {
             self.startJob(host, spec)

@@ -66,7 +66,8 @@ extension InvariantChecker {
         guard self.deployments.isEnabled else { return }
         let ledger = DeploymentLedger(in: entry)
         let before = exchange(&self.deployments.ledger, with: ledger)
-        for old in before.rows {
+        // A full ledger drops its oldest settled rows.
+        for old in before.rows where !old.isSettled || ledger.rows.count < 128 {
             guard let row = ledger[old.number], row.state.rawValue >= old.state.rawValue,
                 old.isOpen || row.state == old.state, row.startedAt == old.startedAt
             else {

@@ -166,6 +166,16 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         case chainStaysOnHost = "I89"
         /// No run has more rights than the client that has chosen its arguments.
         case argumentsLimitRights = "I90"
+        /// A dropped job is deleted after the migrations, and has exited before its successor exists.
+        case droppedJobEndsFirst = "I91"
+        /// No request changes a job of another set.
+        case setsAreSeparate = "I92"
+        /// A request that was not committed moves no job.
+        case refusalChangesNothing = "I93"
+        /// After a success a set has the jobs of its files, and after a revert its dropped jobs.
+        case setIsExact = "I94"
+        /// No `apply` repeats work that has succeeded, or lifts a stop by a new name.
+        case workIsNotRepeated = "I95"
         /// A view allocates each sequence number once, and none that a member knows to be in use.
         case allocatedOnce = "N3"
         /// A returned sequence number is durable on all members of the view.

@@ -264,11 +264,12 @@ extension Simulation {
         self.deployments.lastResult = result
         let next = self.deployments.laterBatches.removeValue(forKey: request.nonce)
         switch result {
-        case .staged(let row, _):
+        case .staged(let row, let effects):
+            self.checkDrops(effects, of: request)
             guard var next else { return }
             next.continues = row.number
             // A later deployment deletes a job, whose record can be collected before this one names it.
-            if !self.haveFaultsEnded, self.random.chance(0.4) {
+            if self.settings.hasDeployments, !self.haveFaultsEnded, self.random.chance(0.4) {
                 self.deploy(
                     [.init(DeploymentWorkload.backfill, .delete)], self.drawOptions(.apply),
                     on: host)
@@ -278,14 +279,16 @@ extension Simulation {
                     host, incarnation: self.hosts[host].agentIncarnation, .submit(.deploy(next))),
                 at: self.now + self.random.duration(upTo: .seconds(self.random.pick([1, 8]))))
         case .refused: self.checker.recordRefusal(of: request.nonce)
-        case .unknown: break
+        case .unknown, .planned: break
         }
     }
 
     /// Gives a migration the time to meet the next deployment.
     mutating func startDeployedJob(_ host: Int, _ name: RunID) {
-        guard self.settings.hasDeployments,
-            [DeploymentWorkload.migration.text, DeploymentWorkload.backfill.text].contains(name.key)
+        let keys =
+            [DeploymentWorkload.migration, DeploymentWorkload.backfill] + SetWorkload.migrations
+        guard self.settings.hasDeployments || self.settings.hasSets,
+            keys.contains(where: { $0.text == name.key })
         else { return }
         self.hosts[host].children[name]?.remainingLifetime = self.random.duration(upTo: .seconds(3))
     }
@@ -324,10 +327,12 @@ extension Simulation {
         }
     }
 
-    private mutating func awaitDeployments() -> Bool {
+    mutating func awaitDeployments() -> Bool {
         func problem(_ simulation: Simulation) -> String? {
             simulation.checker.deployments.ledger.rows.first { !$0.isSettled }?.summary
-                ?? DeploymentWorkload.keys.first { simulation.chosen($0)?.hasLooseMark == true }
+                ?? (DeploymentWorkload.keys + SetWorkload.keys).first {
+                    simulation.chosen($0)?.hasLooseMark == true
+                }
                 .map { "\($0) still has the mark \(simulation.chosen($0)?.fence ?? 0)" }
         }
         // Late requests arrive first. Staging, a failure and its revert can then time out in turn.

@@ -1,0 +1,283 @@
+package import HoldfastCore
+package import HoldfastRecords
+
+/// What a request does to the jobs of its sets that it does not declare, or why it is refused (C41).
+package struct JobSetPlan: Equatable, Sendable {
+    /// Why a request changes nothing, and what would work instead.
+    package struct Refusal: Equatable, Sendable {
+        package let why: String
+        package let next: String
+        /// The options of `holdfast apply` that `next` recommends.
+        package var options: [String] = []
+    }
+
+    /// A job of the sets that no file declares.
+    package struct Leftover: Equatable, Sendable {
+        package let key: Key
+        /// Why the job stays, or `nil` if it is dropped.
+        package var reasonToKeep: String?
+        /// The set that adopts the job.
+        var newSet: String?
+    }
+
+    private static let maxNamedJobs = 20
+
+    package private(set) var leftovers: [Leftover] = []
+    package private(set) var refusal: Refusal?
+    /// The records on which the plan is based, of the batch's jobs and the leftovers.
+    package private(set) var records: [Key: KeyRecord] = [:]
+    /// Whether a job is dropped that could run beside a new one.
+    package private(set) var prunes = false
+    /// Whether any batch creates a job.
+    package private(set) var creates = false
+
+    package var dropped: [Key] { self.leftovers.filter { $0.reasonToKeep == nil }.map(\.key) }
+
+    /// Plans one batch.
+    ///
+    /// - Parameters:
+    ///   - request: The batch.
+    ///   - sets: Its sets.
+    ///   - cache: A cache that has every mark of the committed deployments.
+    ///   - ledger: A ledger that has those deployments.
+    ///   - confirmed: The records that a quorum has returned, which replace the cached ones.
+    ///   - now: The cluster time.
+    package init(
+        _ request: DeploymentRequest, _ sets: JobSets, _ cache: ClusterCache,
+        _ ledger: DeploymentLedger, confirmed: [Key: KeyRecord] = [:], at now: WallTime
+    ) {
+        func record(_ key: Key) -> KeyRecord {
+            confirmed[key] ?? cache.keys[key]?.record ?? KeyRecord()
+        }
+        for job in request.jobs { self.records[job.key] = record(job.key) }
+        self.creates = sets.declared.contains { record($0).job == nil }
+        let named = Set(request.jobs.filter { $0.target.action == .delete }.map(\.key))
+        let pools = Set(sets.declared.compactMap(\.template))
+        let candidates = sets.candidates(in: cache).union(confirmed.keys)
+        // The sets of a counted pool's instances, which a definition without a set leaves there.
+        let poolSets = request.jobs.filter { $0.target.set == nil && $0.key.template != nil }
+            .compactMap { record($0.key).set(ledger).map { ByteEqualString($0) } }
+        var (unconfirmed, elsewhere) = ([Key](), [(key: Key, set: String)]())
+        for key in candidates.subtracting(sets.declared).sorted() {
+            let record = record(key)
+            let set = record.set(ledger)
+            let relation = set.map(sets.relation)
+            let isSurplus =
+                key.numberedPool.map(sets.counted.contains) == true && record.job?.revision != nil
+                && (relation != .foreign
+                    || set.map { poolSets.contains(ByteEqualString($0)) } == true)
+            guard isSurplus || relation != nil && relation != .foreign else { continue }
+            self.records[key] = record
+            var leftover = Leftover(key: key)
+            if relation == .adopted {
+                leftover.newSet = request.jobs.first?.target.set ?? sets.names.min()?.text
+            }
+            let isConfirmed =
+                isSurplus || sets.prunes || named.contains(key)
+                || record.fence == request.continues && record.mark?.attempt.change == .delete
+            if cache.tasks[key]?.isDone == false {
+                leftover.reasonToKeep = "the queue has unfinished tasks"
+            } else if !isConfirmed, !record.canRun, record.isComplete, record.standingFailure == nil
+            {
+                leftover.reasonToKeep = "it has finished, and only --prune deletes it"
+            } else if let set, relation == .sibling || relation == .foreign && !sets.overrides {
+                elsewhere.append((key, set))
+            } else if !isConfirmed {
+                unconfirmed.append(key)
+            }
+            if leftover.reasonToKeep == nil, record.couldHaveSuccessor(key, keeping: pools) {
+                self.prunes = true
+            }
+            self.leftovers.append(leftover)
+        }
+        self.refusal =
+            self.unreadable(sets, cache) ?? self.takeover(request, sets, cache, ledger, elsewhere)
+            ?? self.emptyAdoption(sets, cache, ledger) ?? self.dependency(request, sets, cache)
+            ?? self.suspension(pools, at: now) ?? self.repetition(request)
+        // A later batch can still name the jobs.
+        // mutant c41SetIsExact: false
+        let isInexact = request.isLast && !unconfirmed.isEmpty
+        guard self.refusal == nil, isInexact else { return }
+        self.refusal = Refusal(
+            why: "\(Self.list(unconfirmed)) no longer declared",
+            next: "to delete \(unconfirmed.count == 1 ? "it" : "them"), add --prune",
+            options: ["--prune"])
+    }
+
+    /// Returns the steps for the leftovers that the request does not name itself.
+    func jobs(besides request: DeploymentRequest) -> [DeploymentRequest.Job] {
+        let named = Set(request.jobs.map(\.key))
+        return self.leftovers.compactMap { leftover in
+            guard !named.contains(leftover.key),
+                self.records[leftover.key]?.fence != request.continues
+            else { return nil }
+            var job = DeploymentRequest.Job(
+                leftover.key, leftover.reasonToKeep == nil ? .delete : .keep)
+            (job.target.set, job.reasonToKeep) = (leftover.newSet, leftover.reasonToKeep)
+            return job
+        }
+    }
+
+    private static func list(_ keys: [Key]) -> String {
+        keys.prefix(Self.maxNamedJobs).map { "'\($0)'" }.joined(separator: ", ")
+            + (keys.count > Self.maxNamedJobs ? " and \(keys.count - Self.maxNamedJobs) more" : "")
+            + (keys.count == 1 ? " is" : " are")
+    }
+
+    // MARK: Refusals
+
+    private func unreadable(_ sets: JobSets, _ cache: ClusterCache) -> Refusal? {
+        guard self.creates || sets.prunes || !self.dropped.isEmpty,
+            let key = cache.unreadable.all.lazy.compactMap(\.jobKey).first(where: {
+                !$0.text.hasPrefix(Key.queueSlotPrefix)
+            })
+        else { return nil }
+        return Refusal(
+            why:
+                "'\(key)' may belong to these files, and only a newer version of Holdfast can read it",
+            next: "upgrade this host, or use one that has the newer version")
+    }
+
+    /// Refuses to change the jobs of other sets, and to drop those that another host has applied.
+    private func takeover(
+        _ request: DeploymentRequest, _ sets: JobSets, _ cache: ClusterCache,
+        _ ledger: DeploymentLedger, _ dropped: [(key: Key, set: String)]
+    ) -> Refusal? {
+        let taken = request.jobs.compactMap { job in
+            self.records[job.key].flatMap { sets.owner(against: job.target, of: $0, ledger) }
+                .map { (key: job.key, set: $0) }
+        }
+        guard let (key, set) = (taken + dropped).first else { return nil }
+        let why =
+            "'\(key)' belongs to the set \(set)" + (taken.isEmpty ? ", and would be deleted" : "")
+        guard let own = sets.names.min()?.text else {
+            return Refusal(
+                why: why, next: "apply that set's files, or add --yes", options: ["--yes"])
+        }
+        // Files that have moved together can include one whose jobs were all renamed.
+        let isDirectory =
+            sets.names.count > 1
+            && sets.names.allSatisfy {
+                JobSets.directory(of: $0.text) == JobSets.directory(of: own)
+            }
+        let others = Set(
+            (taken + dropped).map { _, set in
+                let directory = JobSets.directory(of: set)
+                let hasMoved = isDirectory && directory != JobSets.directory(of: own)
+                return ByteEqualString(hasMoved ? directory ?? set : set)
+            }
+        ).sorted()
+        var options = others.flatMap { ["--adopt", $0.text] }
+        if JobSets.directory(of: set) == nil, JobSets.directory(of: own) != nil, others.count == 1 {
+            options = ["--set", set]
+        } else if !taken.isEmpty, JobSets.path(of: own) != nil, JobSets.path(of: set) != nil,
+            isDirectory || JobSets.file(of: own) == JobSets.file(of: set)
+        {
+            // Each release has a directory of its own. The name of a job is unique in the cluster.
+            let name = (key.template ?? key).text.filter { !":/".contains($0) } + "-jobs"
+            if cache.index.sets[JobSets.location(of: name)] == nil {
+                options = ["--set", name] + options
+            }
+        }
+        let lost = JobSets(others.map(\.text), declaring: []).members(in: cache, ledger)
+            .subtracting(sets.declared).sorted()
+        if !lost.isEmpty, !sets.prunes { options.append("--prune") }
+        return Refusal(
+            why: why,
+            next: (taken.isEmpty
+                ? "if those are other files, give these a name with --set"
+                : "to keep both jobs, rename one; to move the job, give both files")
+                + "; if these files replace that whole set"
+                + (lost.isEmpty ? "" : ", and \(Self.list(lost)) to be deleted")
+                + ", add \(shell: options)", options: options)
+    }
+
+    /// Refuses to create jobs if an adopted set has none, because a misspelled name would leave them running.
+    private func emptyAdoption(_ sets: JobSets, _ cache: ClusterCache, _ ledger: DeploymentLedger)
+        -> Refusal?
+    {
+        let empty = sets.adopted.sorted().first {
+            self.creates && JobSets([$0.text], declaring: []).members(in: cache, ledger).isEmpty
+        }
+        return empty.map {
+            Refusal(
+                why: "no job belongs to the set \($0.text)",
+                next:
+                    "if an earlier command has adopted it, leave out --adopt; otherwise take its name "
+                    + "from 'holdfast revisions JOB'")
+        }
+    }
+
+    private func dependency(_ request: DeploymentRequest, _ sets: JobSets, _ cache: ClusterCache)
+        -> Refusal?
+    {
+        let dropped = Set(self.dropped)
+        guard !dropped.isEmpty else { return nil }
+        let declared = request.jobs.flatMap { job in
+            (job.target.spec?.dependencies ?? []).filter(dropped.contains).map { (job.key, $0) }
+        }
+        let others = self.dropped.flatMap { key in
+            (cache.index.dependents[key]?.all ?? []).filter {
+                !dropped.contains($0) && !sets.declared.contains($0)
+            }.map { ($0, key) }
+        }
+        return (declared + others).first.map { dependent, key in
+            Refusal(
+                why: "'\(dependent)' depends on '\(key)', which is no longer declared",
+                next: "declare '\(key)', or first remove it from the 'depends_on' of '\(dependent)'"
+            )
+        }
+    }
+
+    /// Refuses to create jobs while one is dropped that a person or a lost host has suspended.
+    private func suspension(_ pools: Set<Key>, at now: WallTime) -> Refusal? {
+        // mutant c41SuspensionIsKept: false
+        let creates = self.creates
+        let suspended = self.dropped.filter { key in
+            guard creates, let record = self.records[key],
+                key.numberedPool.map(pools.contains) != true
+            else { return false }
+            return record.ownPause?.lasts(beyond: now) == true || record.idleReason == .held
+                || record.schedule?.held != nil
+                || record.job?.isStoppedByUser == true && !record.isStoppedByWindow
+        }
+        guard !suspended.isEmpty else { return nil }
+        return Refusal(
+            why:
+                "\(Self.list(suspended)) paused, stopped or held, and a new job could continue that work",
+            next:
+                "if the new jobs may run, first run 'holdfast delete \(shell: suspended.map(\.text))'"
+        )
+    }
+
+    /// Refuses to run a job that has the work of an undeclared one-time job, unless that has failed.
+    private func repetition(_ request: DeploymentRequest) -> Refusal? {
+        let done = self.leftovers.compactMap { leftover -> (key: Key, spec: JobSpec)? in
+            guard let record = self.records[leftover.key], let spec = record.job?.spec,
+                record.isComplete || record.runsMigration()
+            else { return nil }
+            return (leftover.key, spec)
+        }
+        // mutant c41WorkIsNotRenamed: false
+        let hasDone = !done.isEmpty
+        guard hasDone else { return nil }
+        let byCommand = Dictionary(grouping: done) {
+            $0.spec.command + ($0.spec.container?.command ?? [])
+        }
+        for job in request.jobs {
+            guard let spec = job.target.spec, let record = self.records[job.key],
+                record.job == nil || spec.isOneTime,
+                !record.isComplete || record.job?.spec.hasSameWork(as: spec) != true,
+                let old = byCommand[spec.command + (spec.container?.command ?? [])]?.first(where: {
+                    $0.spec.hasSameWork(as: spec)
+                })
+            else { continue }
+            return Refusal(
+                why: "'\(job.key)' would repeat the work of '\(old.key)'",
+                next:
+                    "keep the old name, or to repeat the work, first run 'holdfast delete \(shell: old.key)'"
+            )
+        }
+        return nil
+    }
+}
