@@ -157,6 +157,11 @@ extension RecordSamples {
         ledger[2]?.culprit = try? Key("web@1")
         ledger[2]?.subject = "web@"
         ledger[2]?.waitsFor = "web@1 to start"
-        return [EncodedSample("deployments", ledger.bytes)]
+        var pruning = ledger
+        pruning[1]?.prunes = true
+        pruning[1]?.isReplacing = true
+        return [
+            EncodedSample("deployments", ledger.bytes), EncodedSample("pruning", pruning.bytes),
+        ]
     }
 }

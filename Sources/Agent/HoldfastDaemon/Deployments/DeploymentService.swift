@@ -135,6 +135,7 @@ final class DeploymentService {
                 "check 'holdfast revisions \(shell: key)' before you try again")
         case .unknownKey(let key): return self.context.unknownKey(key)
         case .plan(let refusal):
+            if let key = refusal.unreadable { return .unreadable(summary, .key(key)) }
             var failure = APIFailure(
                 status: 409, summary: summary, why: refusal.why + "; no job was changed",
                 next: refusal.next, exit: request.options.kind == .undo ? .negative : .badData)

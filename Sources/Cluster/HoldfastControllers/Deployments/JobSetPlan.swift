@@ -9,6 +9,8 @@ package struct JobSetPlan: Equatable, Sendable {
         package let next: String
         /// The options of `holdfast apply` that `next` recommends.
         package var options: [String] = []
+        /// The record that may belong to the sets, and that only a later release can read (P20).
+        package var unreadable: Key?
     }
 
     /// A job of the sets that no file declares.
@@ -135,7 +137,7 @@ package struct JobSetPlan: Equatable, Sendable {
         return Refusal(
             why:
                 "'\(key)' may belong to these files, and only a newer version of Holdfast can read it",
-            next: "upgrade this host, or use one that has the newer version")
+            next: "upgrade this host", unreadable: key)
     }
 
     /// Refuses to change the jobs of other sets, and to drop those that another host has applied.

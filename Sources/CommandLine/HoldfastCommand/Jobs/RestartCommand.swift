@@ -92,7 +92,11 @@ struct RestartCommand: ParsableCommand {
                     Output.error("warning: \(TerminalSanitizer.shellQuote(row.key)) \(note)")
                 }
                 // The job has worked, whatever has happened since.
-                if let status = row.status { try? self.show(status, isNamed: isNamed) }
+                guard var status = row.status else { continue }
+                if self.waitOptions.json {
+                    status.job = (try? client.send(EndpointRequest(.getKey, row.key)))?.job
+                }
+                try? self.show(status, isNamed: isNamed)
             }
         }
         try watcher.requireOwnOutcome()

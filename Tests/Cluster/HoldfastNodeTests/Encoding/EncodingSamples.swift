@@ -147,10 +147,12 @@ enum EncodingSamples {
     private static var steps: [KeyRecordChange] {
         var staging = DeploymentStep.MarkParameters()
         (staging.point, staging.keepsBase) = (RollbackPoint(before: 3), true)
+        var repetition = DeploymentStep.Promotion()
+        repetition.repeatsFailure = true
         let actions: [DeploymentStep.Action] = [
             .stage(DeploymentTarget(plain, set: "h1:/jobs.yaml"), .init()), .revert(.delete),
             .promote(.init()),
-            .takeTurn(7), .close(isCommitted: true), .stage(.delete, staging),
+            .takeTurn(7), .close(isCommitted: true), .stage(.delete, staging), .promote(repetition),
         ]
         return
             (actions.map { DeploymentStep(4, $0) } + [.judge(KeyRecord(), .failed, "is stopped")])

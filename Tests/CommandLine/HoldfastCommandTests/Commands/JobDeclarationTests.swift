@@ -59,7 +59,7 @@ struct JobDeclarationTests {
             #expect(failure?.why == "'a' depends on '\(name)', which \(reason)")
         }
         let prune = try Self.run(set + ["--prune", "-y"], "a: {depends_on: db}", on: server)
-        #expect(prune.status == 65 && prune.errorOutput.contains("this command would delete"))
+        #expect(prune.status == 65 && prune.errorOutput.contains("which is no longer declared"))
         #expect(try Self.run(["get", "a"], on: server).status == 4)
         try Self.apply("a: {depends_on: db}", on: server)
     }

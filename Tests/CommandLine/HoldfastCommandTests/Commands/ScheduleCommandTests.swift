@@ -239,6 +239,12 @@ struct ScheduleCommandTests {
         let unreachable = try CommandOutput.runCLI(
             ["check", "--cluster", "-"], socket: "/nonexistent", input: file)
         #expect(unreachable.status == 69 && unreachable.errorOutput.contains("cannot reach"))
+        var row = ApplyResult.JobResult(key: "slow", outcome: .created)
+        row.typicalDurationSeconds = 90
+        var deployment = DeploymentDocument(
+            number: 1, state: .succeeded, started: "", jobs: 0, done: 0, summary: "")
+        deployment.ended = ""
+        server.stub(.applyJobs, ApplyResult(deployment: deployment, results: [row]))
         let applied = try CommandOutput.runCLI(["apply", "-"], socket: server.socket, input: file)
         #expect(applied.status == 0 && applied.errorOutput.hasPrefix(note))
         #expect(applied.output.contains("created"))

@@ -19,7 +19,7 @@ struct UnreadableRecordTests {
             try server.apply(["later", "spare"], #"{"command":["/bin/true"],"start":"on-demand"}"#)
             try expect(
                 0, "", "kv put later 1", "queue add q --create --key later --in 1h -- /bin/true",
-                "seq next later --agreed")
+                "seq next later --agreed", "apply \(file)")
             var written: [RegisterID: [UInt8]] = [:]
             try server.restart { register, bytes in
                 guard register.key.hasSuffix("later") else { return bytes }

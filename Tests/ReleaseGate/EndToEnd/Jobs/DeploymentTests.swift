@@ -51,7 +51,7 @@ extension EndToEndTests {
                     try cluster.expectCommand(
                         "holdfast apply jobs.yaml && holdfast get web", prints: "100\(version)")
                 }
-                try cluster.expectCommand("echo $(cat migrations).", prints: "1 2 3 4 1.")
+                try cluster.expectCommand("echo $(cat migrations).", prints: "1 2 2 3 4 1.")
                 try release(5, exit: 0)
                 try cluster.expectCommand(
                     "sed -i \"s/sleep, '1005'/'false'/\" jobs.yaml; holdfast apply jobs.yaml --auto-revert 2>&1",
@@ -259,7 +259,7 @@ extension EndToEndTests {
                 try Self.write(
                     "  w: {command: [sleep, '1000'], hosts: {require: {zone: moon}}}", cluster)
                 try cluster.expectCommand(
-                    "holdfast diff jobs.yaml 2>&1", status: 2, prints: "would refuse", "zone=moon")
+                    "holdfast diff jobs.yaml 2>&1", status: 2, prints: "cannot apply", "zone=moon")
                 try cluster.expectCommand(
                     "holdfast apply jobs.yaml", status: 65, prints: "zone=moon")
                 #expect(try cluster.waitUntilRunning("w").token == run.token)

@@ -171,15 +171,17 @@ extension EndToEndTests {
                 #expect(
                     try !cluster.expectCommand(watched + " diff -", status: 2).contains("restart"))
                 try cluster.expectCommand(
-                    watched + " apply - && holdfast whereis web", prints: "changed", location)
+                    watched + " apply --yes - && holdfast whereis web", prints: "changed", location)
                 try cluster.expectCommand("holdfast show web", prints: "running", "on_failure")
 
                 let prune = Self.applyCommand("other: {shell: sleep 1000}") + " --set web --prune"
                 try cluster.expectCommand(
                     prune, status: 64, prints: "  web\n", "nothing was changed")
                 try cluster.expectCommand(prune + " --yes", prints: "1 job deleted")
+                try cluster.expectCommand("holdfast undo web", status: 1, prints: "beside 'other'")
                 try cluster.expectCommand(
-                    "holdfast undo web && holdfast get web", prints: "sleep 1006", "on_failure")
+                    "holdfast delete other && holdfast undo web && holdfast get web",
+                    prints: "sleep 1006", "on_failure")
                 #expect(
                     try !cluster.expectCommand("holdfast undo web --to 8 && holdfast get web")
                         .contains("on_failure"))
@@ -194,13 +196,15 @@ extension EndToEndTests {
                 }
                 try cluster.expectCommand(
                     apply("web: {shell: sleep 1001}", "--min-healthy-time 6s"))
-                for program in ["/no/1", "/no/2"] {
+                for status in 1...2 {
                     try cluster.expectCommand(
-                        apply("web: {command: [\(program)]}"), status: 1,
+                        apply("web: {shell: sleep 0.2; exit \(status)}", "--min-healthy-time 2s"),
+                        status: 1,
                         prints: "holdfast undo web")
                 }
                 try cluster.expectCommand(
-                    apply("web: {command: [/no/2]}", "--auto-revert"), status: 1,
+                    apply("web: {shell: sleep 0.2; exit 2}", "--auto-revert --min-healthy-time 2s"),
+                    status: 1,
                     prints: "did not change the job", "holdfast undo web")
                 try cluster.expectCommand("holdfast undo web", prints: "revision 1 of web")
                 try cluster.expectCommand("holdfast undo web", prints: "nothing changes", "--to")

@@ -106,14 +106,14 @@ extension EndToEndTests {
                 try cluster.apply("  new: {shell: id -g, schedule: '@yearly'}")
                 try cluster.hosts[0].restartAgent()
                 try cluster.waitUntilServing()
-                try cluster.expectCommand("holdfast status; true", prints: "window")
+                try cluster.expectCommand("holdfast status; true", prints: "maintenance")
                 try cluster.expectCommand("holdfast timers | grep '^new .*paused'")
                 try cluster.expectCommand("holdfast start '*'", prints: "old")
                 try cluster.expectCommand("holdfast resume '*'", prints: "broken")
                 try cluster.expectCommand(
                     "holdfast whereis web --timeout 20s && holdfast ps old | grep stopped "
                         + "&& test \"$(holdfast timers | grep paused | cut -d ' ' -f 1)\" = broken "
-                        + "&& ! holdfast status | grep window")
+                        + "&& ! holdfast status | grep maintenance")
             }
         }
 

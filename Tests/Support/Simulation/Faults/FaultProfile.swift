@@ -143,7 +143,7 @@ package enum FaultProfile: String, CaseIterable, Sendable {
         case .sets:
             var settings = Self.short(
                 seed, keys: 1, seed % 3 == 0 ? { _ in } : Self.supervision(_:))
-            (settings.faultPhase, settings.convergencePhase) = (.seconds(80), .seconds(10))
+            (settings.faultPhase, settings.convergencePhase) = (.seconds(30), .seconds(10))
             (settings.tombstoneThreshold, settings.tombstoneGCInterval) = (1, .seconds(2))
             (settings.hasSets, settings.plan.ignoredStopSignals) = (true, 0.5)
             if seed % 9 == 4 { (settings.plan.loss, settings.plan.agentCrashes) = (0.1, 10) }

@@ -21,13 +21,15 @@ extension Simulation {
     }
 
     private mutating func checkSingleton() {
-        for key in SetWorkload.workers {
-            guard let record = self.chosen(key), let set = record.mark?.target?.set,
-                let row = self.checker.deployments.ledger[record.fence], row.options.kind == .undo,
-                let front = self.chosen(SetWorkload.front)
-            else { continue }
-            let sets = [front.job?.revision?.set, front.mark?.target?.set].compactMap(\.self)
-            if sets.contains(where: { $0.dropLast(6) != set.dropLast(6) }) {
+        let ledger = self.checker.deployments.ledger
+        func directory(_ record: KeyRecord?) -> Substring? {
+            let staged =
+                ledger[record?.fence ?? 0]?.isCommitted == true ? record?.mark?.target?.set : nil
+            return (staged ?? record?.job?.revision?.set)?.dropLast(6)
+        }
+        for case let record? in SetWorkload.workers.map(self.chosen)
+        where ledger[record.job?.revision?.lineage.release ?? record.fence]?.options.kind == .undo {
+            if let own = directory(record), own != directory(self.chosen(SetWorkload.front)) {
                 self.sets.hasUnrelatedSet = true
             }
         }
@@ -119,15 +121,22 @@ extension Simulation {
     private mutating func checkWork() {
         for key in SetWorkload.migrations {
             let record = self.chosen(key) ?? KeyRecord()
-            if record.job?.spec.command != self.sets.done[key] { self.sets.done[key] = nil }
+            guard let job = record.job, let lineage = job.revision?.lineage else {
+                self.sets.done[key] = nil
+                continue
+            }
+            // The job can have been deleted and created since the last check.
+            if lineage.replaced == 0, lineage.release != self.sets.done[key]?.release {
+                self.sets.done[key] = nil
+            }
             if record.lastOutcome?.status == .succeeded, record.isComplete {
-                self.sets.done[key] = record.job?.spec.command
+                self.sets.done[key] = (job.spec.command, lineage.release)
             }
         }
         for key in SetWorkload.migrations {
             guard let record = self.chosen(key), record.shouldRun,
                 let work = record.job?.spec.command,
-                self.sets.done.values.contains(work)
+                self.sets.done.values.contains(where: { $0.work == work })
             else { continue }
             self.checker.fail(.workIsNotRepeated, "\(key) repeats \(work)")
         }

@@ -34,8 +34,8 @@ struct SetWorkload: Sendable {
     var releases: [UInt64: Release] = [:]
     var committedDirectories: Set<String> = []
     var checkedRows: Set<UInt64> = []
-    /// The work that each migration has done, as long as it has that work.
-    var done: [Key: [String]] = [:]
+    /// The work that each migration has done, with the deployment that had installed it.
+    var done: [Key: (work: [String], release: UInt64)] = [:]
     var hasFeed = false
     /// Whether an `undo` has put a worker into a directory that the shop has left, so that no set relates them.
     var hasUnrelatedSet = false
@@ -54,7 +54,7 @@ extension Simulation {
         }
         let isPatient = self.settings.seed % 7 < 3
         guard !isPatient || self.checker.deployments.ledger.rows.allSatisfy(\.isSettled),
-            self.occurs(isPatient ? 80 : 30)
+            self.occurs(isPatient ? 120 : 45)
         else { return }
         repeat { self.actOnSets() } while self.random.chance(0.3)
     }
@@ -151,7 +151,9 @@ extension Simulation {
             var first = DeploymentRequest(options, Array(jobs[..<split]), nonce: self.random.next())
             (first.isLast, first.sets) = (false, sets)
             // Some clients are killed before their second batch, and block the others for a minute.
-            if self.now < .zero + .seconds(60) || self.random.chance(0.7) {
+            if self.settings.seed % 8 != 5 || self.now < .zero + .seconds(15)
+                || self.random.chance(0.5)
+            {
                 self.deployments.laterBatches[first.nonce] = request
             }
             request = first
