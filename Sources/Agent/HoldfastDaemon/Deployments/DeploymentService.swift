@@ -44,7 +44,7 @@ final class DeploymentService {
         let verb = request.options.kind == .undo ? "roll back" : request.options.kind.verb
         let count = request.jobs.count
         return "cannot \(verb) "
-            + (request.continues != nil || request.sets != nil || count == 0
+            + (request.continues != nil || request.sets != nil && count < 2
                 ? "the jobs" : count == 1 ? "the job" : "any of the \(count) jobs")
     }
 
@@ -244,13 +244,16 @@ final class DeploymentService {
     /// Calls `completion` with the reason why one of these running jobs could not start again, if any.
     func checkRestart(of keys: [Key], _ completion: @escaping (APIFailure?) -> Void) {
         self.context.requireCompleteCache("cannot restart the jobs", completion) {
-            if let key = keys.first(where: {
-                self.node.cache.keys[$0]?.record.runsMigration() == true
-            }),
-                let record = self.node.cache.keys[key]?.record, record.job?.isTransient == false
-            {
-                return completion(
-                    self.context.failure("cannot restart '\(key)'", .refused(.migrating, record)))
+            for key in keys {
+                guard let record = self.node.cache.keys[key]?.record, let job = record.job else {
+                    continue
+                }
+                if job.spec.plan.attachSecret != nil {
+                    return completion(.needsClient("restart", key))
+                }
+                if record.runsMigration(), !job.isTransient {
+                    return completion(.migrating("restart", key))
+                }
             }
             completion(keys.lazy.compactMap(self.context.restartFailure).first)
         }
@@ -350,6 +353,23 @@ final class DeploymentService {
 }
 
 extension APIFailure {
+    /// Returns the error for a start of an attached job.
+    static func needsClient(_ verb: String, _ key: Key) -> APIFailure {
+        APIFailure(
+            status: 409, summary: "cannot \(verb) '\(key)'",
+            why: "this job needs a client for its input and output",
+            next: "run it again with 'holdfast run --attach'; nothing was changed", exit: .badData)
+    }
+
+    /// Returns the error for a request that would interrupt a migration (C35).
+    static func migrating(_ verb: String, _ key: Key) -> APIFailure {
+        APIFailure(
+            status: 409, summary: "cannot \(verb) '\(key)'",
+            why: "it is a one-time job that is still running, and may be left half done",
+            next: "wait until it ends, or interrupt it with 'holdfast stop \(shell: key)'; "
+                + "nothing was changed", exit: .negative)
+    }
+
     /// Returns the error for a request that would disturb an open deployment.
     static func deploying(_ summary: String, _ key: Key, _ number: UInt64) -> APIFailure {
         APIFailure(

@@ -514,25 +514,10 @@ final class JobService {
                         why: "this job is managed by a queue and runs its tasks",
                         next: "see 'holdfast queue --help'; nothing was changed", exit: .badData)))
         case .refused(.declared, let record) where record?.job?.spec.plan.attachSecret != nil:
-            completion(
-                .failure(
-                    APIFailure(
-                        status: 409, summary: "cannot \(verb) '\(key)'",
-                        why: "this job needs a client for its input and output",
-                        next: "run it again with 'holdfast run --attach'; nothing was changed",
-                        exit: .badData)))
+            completion(.failure(.needsClient(verb, key)))
         case .refused(.deploying, let record):
             completion(.failure(.deploying("cannot \(verb) '\(key)'", key, record?.fence ?? 0)))
-        case .refused(.migrating, _):
-            completion(
-                .failure(
-                    APIFailure(
-                        status: 409, summary: "cannot \(verb) '\(key)'",
-                        why:
-                            "it is a one-time job that is still running, and may be left half done",
-                        next:
-                            "wait until it ends, or interrupt it with 'holdfast stop \(shell: key)'; "
-                            + "nothing was changed", exit: .negative)))
+        case .refused(.migrating, _): completion(.failure(.migrating(verb, key)))
         case .refused(.unknownKey, let record?) where record.awaitsCreation:
             completion(.failure(.deploying("cannot \(verb) '\(key)'", key, record.fence)))
         case .refused(.conflict, let record):

@@ -274,7 +274,7 @@ struct DeploymentSubmission: Sendable {
             toRevive: self.request.jobs, cache, survey.records, at: time)
         if let sets = self.request.sets {
             let plan = JobSetPlan(
-                self.request, sets, cache, self.ledger, confirmed: survey.records, at: time)
+                self.request, sets, cache, survey.ledger, confirmed: survey.records, at: time)
             guard !self.request.isDryRun else {
                 self.result = .planned(plan)
                 return []

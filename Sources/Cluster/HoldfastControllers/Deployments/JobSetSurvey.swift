@@ -13,7 +13,8 @@ struct JobSetSurvey: Sendable {
     private(set) var records: [Key: KeyRecord] = [:]
     /// The highest number up to which the cache has seen all marks once this survey has ended.
     let horizon: UInt64
-    private let ledger: DeploymentLedger
+    /// The ledger from before the reads, because a later one could call a creation over that a record still awaits.
+    let ledger: DeploymentLedger
     private var stage = Stage.new
     private var queue: [NodeRequest] = []
     private var window = RequestWindow()

@@ -104,9 +104,14 @@ struct JobSelection {
         for key in self.keys where self.statuses[key] == nil {
             do throws(APIFailure) {
                 self.statuses[key] = try client.send(EndpointRequest(.getKey, key.text))
-            } catch {
-                guard error.exitStatus == .unknownKey else { throw error }
-            }
+            } catch  where error.exitStatus != .unknownKey {
+                var failure = error
+                failure.document.message = "cannot \(self.verb) '\(key)'"
+                if failure.document.code == ErrorCode.noQuorum.rawValue {
+                    failure.document.hint = APIFailure.noQuorum("", reachable: 0, of: 1).next
+                }
+                throw failure
+            } catch {}
         }
         let isRunning = { [statuses] (key: Key) in
             statuses[key].map { $0.works == true || $0.state == .running } ?? true

@@ -63,8 +63,10 @@ extension EndToEndTests {
 
                     """, to: scratch + "/jobs.yaml")
                 try cluster.expectCommand("\(asOperator) apply --no-wait jobs.yaml", status: 77)
-                try cluster.expectCommand("holdfast apply --no-wait jobs.yaml")
-                try cluster.expectCommand("sed '/^  rooted:/,/refusal/d' jobs.yaml > own.yaml")
+                try cluster.expectCommand(
+                    "sed '/^  rooted:/,/refusal/d' jobs.yaml > own.yaml; "
+                        + "sed -n '1,2p; /^  rooted:/,/refusal/p' jobs.yaml > root.yaml")
+                try cluster.expectCommand("holdfast apply --no-wait own.yaml root.yaml")
                 try cluster.expectCommand("\(asOperator) apply --no-wait own.yaml")
 
                 for key in ["web", "local"] {
