@@ -235,7 +235,7 @@ package enum KeyRecordChange: Hashable, Sendable {
                 return .keep(.already)
             }
             // C40: the job stays stopped when the window closes.
-            // mutant c40OwnStopStays: ()
+            // mutant c40OwnStopStays: next.window
             next.window = next.window?.pause.map { MaintenanceWindow(pause: $0) }
             let isKeyHeld = next.holder != nil
             next.schedule?.cancelPendingTicks(
