@@ -21,9 +21,17 @@ package struct DaemonDelegatingCommand: Hashable, Sendable {
     /// - Returns: The handoff, or `nil` if the command line shows none.
     package static func find(in command: [String]) -> DaemonDelegatingCommand? {
         let invoked = InvokedCommand.all(in: command)
-        return invoked.lazy.filter { !$0.isWrapper }
+        return Self.firstClient(among: invoked) ?? invoked.lazy.compactMap(Self.loginSession).first
+    }
+
+    /// Like `find(in:)` for the command of a job, whose login sessions stay in its cgroup (G32).
+    package static func find(inJob command: [String]) -> DaemonDelegatingCommand? {
+        Self.firstClient(among: InvokedCommand.all(in: command))
+    }
+
+    private static func firstClient(among invoked: [InvokedCommand]) -> DaemonDelegatingCommand? {
+        invoked.lazy.filter { !$0.isWrapper }
             .compactMap { Self.match($0.name, at: $0.words[0], $0.words.dropFirst()) }.first
-            ?? invoked.lazy.compactMap(Self.loginSession).first
     }
 }
 
@@ -159,33 +167,43 @@ extension DaemonDelegatingCommand {
 // MARK: Messages
 
 extension DaemonDelegatingCommand {
-    /// A one-line warning that the delegated work can run twice at once.
-    package var warning: String {
+    /// A sentence that the delegated work can run twice at once.
+    package var problem: String {
         let target =
             switch self.destination {
             case .containerRuntime: "a container runtime"
             case .serviceManager: "a service manager"
             case .scheduler: "another scheduler"
             case .remoteHost: "another machine"
-            case .loginSession: "a login session, outside the job's cgroup"
+            case .loginSession: "a login session"
             }
-        return "'\(self.client)' hands work to \(target). "
-            + "Holdfast cannot \(self.destination == .loginSession ? "always " : "")stop that work, "
-            + "so two copies can run at once."
+        return "'\(self.client)' hands work to \(target), where Holdfast cannot stop it, so two "
+            + "copies can run at once"
+    }
+
+    /// What to write instead in a job.
+    package var remedy: String {
+        self.destination.alternative + ". If the work may outlive the run, set "
+            + "'outside_work: allow' or pass --outside-work"
+    }
+
+    /// How to keep the work from running twice at once.
+    package var hint: String {
+        self.destination.alternative
+            + ". Otherwise, pass HOLDFAST_TOKEN to the work and make its storage reject older tokens."
     }
 }
 
 extension DaemonDelegatingCommand.Destination {
-    /// A one-line hint on how to keep the job from running twice at once.
-    package var hint: String {
-        let remedy =
-            switch self {
-            case .containerRuntime: "run the image with the field 'container' in a jobs file"
-            case .serviceManager, .scheduler: "run the program directly, in the foreground"
-            case .remoteHost: "add that machine to the cluster and run the program there directly"
-            case .loginSession: "set the job's 'user', or use 'runuser -u USER --'"
-            }
-        return remedy
-            + ". Otherwise, pass HOLDFAST_TOKEN to the work and make its storage reject older tokens."
+    fileprivate var alternative: String {
+        switch self {
+        case .containerRuntime: "run the image with the field 'container' in a jobs file"
+        case .serviceManager, .scheduler:
+            "run the program directly and in the foreground, or an image with the field 'container'"
+        case .remoteHost:
+            "add that machine to the cluster, and run the program there directly or with the "
+                + "field 'container'"
+        case .loginSession: "use 'runuser -u USER --'"
+        }
     }
 }

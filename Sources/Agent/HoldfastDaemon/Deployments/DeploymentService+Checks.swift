@@ -39,6 +39,8 @@ extension DeploymentService {
                 plan?.prunes ?? deleted.contains { self.node.cache.keys[$0]?.record.canRun == true }
             if let failure = self.context.validationFailure(for: jobs, dropping: dropped)
                 ?? self.upgradeFailure(request, jobs, prunes: prunes)
+                ?? self.node.cache.admissionFailure(
+                    for: request.options.kind == .apply ? jobs : [], dropping: dropped)
             {
                 return fail(failure)
             }

@@ -24,9 +24,10 @@ extension DeploymentService {
                     throw APIFailure.invalidBody("sets.keys", "it has a key that no batch defines")
                 }
                 return batch
-            } then: {
-                self.admit(
-                    self.keepingStoredDefaults($0), for: request, admission, asking: prerequisites)
+            } then: { batch in
+                self.compareWithStoredJobs(batch, onFailure: request.fail) {
+                    self.admit($0, for: request, admission, asking: prerequisites)
+                }
             }
         }
         router.handle(.planJobs) { request in
@@ -43,10 +44,12 @@ extension DeploymentService {
                     return (batch, error)
                 }
             } then: { batch, denial in
-                request.withRedactionPolicy {
-                    self.plan(
-                        self.keepingStoredDefaults(batch), denial: denial, for: request, $0,
-                        asking: mayWrite ? prerequisites : nil)
+                request.withRedactionPolicy { redaction in
+                    self.compareWithStoredJobs(batch, onFailure: request.fail) {
+                        self.plan(
+                            $0, denial: denial, for: request, redaction,
+                            asking: mayWrite ? prerequisites : nil)
+                    }
                 }
             }
         }
@@ -113,17 +116,20 @@ extension DeploymentService {
         }
     }
 
-    /// Leaves a job unchanged whose definition differs from the stored one only in a new default.
-    private func keepingStoredDefaults(_ request: DeploymentRequest) -> DeploymentRequest {
-        var request = request
-        for (index, job) in request.jobs.enumerated() {
-            guard let stored = self.node.cache.keys[job.key]?.record.job?.spec,
-                stored.hasEarlierDefaults, var spec = job.target.spec
-            else { continue }
-            spec.keepDefaults(of: stored)
-            request.jobs[index].target = DeploymentTarget(spec, set: job.target.set)
+    /// Passes on a request with the specifications to store, which depend on the stored ones (C42).
+    private func compareWithStoredJobs(
+        _ request: DeploymentRequest, onFailure: @escaping (APIFailure) -> Void,
+        _ body: @escaping (DeploymentRequest) -> Void
+    ) {
+        self.context.requireCompleteCache(Self.summary(ofRefused: request), onFailure) {
+            var request = request
+            var specs = self.node.cache.admitted(request.definitions).makeIterator()
+            for (index, job) in request.jobs.enumerated() where job.target.spec != nil {
+                guard let (_, spec) = specs.next() else { break }
+                request.jobs[index].target = DeploymentTarget(spec, set: job.target.set)
+            }
+            body(request)
         }
-        return request
     }
 
     private static func request(_ options: Deployment.Options, _ jobs: [DeploymentRequest.Job])

@@ -40,7 +40,14 @@ extension JobService {
                 for: key, within: Duration(deadline - loop.now),
                 until: { self.isReady($0) || self.hasEnded($0) }, record, next)
         }
-        func declare() {
+        func declare(over stored: JobDefinition?) {
+            let job = job.admitted(over: stored?.spec)
+            // A declared job wins, and the same definition is no new one.
+            if stored?.isTransient != false, stored?.spec != job,
+                let failure = self.node.cache.admissionFailure(for: [(key, job)])
+            {
+                return reply(.failure(failure))
+            }
             self.declare(key, job, onFailure: { reply(.failure($0)) }, if: { !reply.isCancelled }) {
                 auditor.record("run", of: key, $0)
                 switch $0 {
@@ -57,7 +64,7 @@ extension JobService {
         }
         func start() {
             guard job.hasOwnProcess, !isAttached || key.storedTemplate != nil else {
-                return declare()
+                return declare(over: self.node.cache.keys[key]?.record.job)
             }
             self.locator.read(key) { response in
                 guard case .chosen(let record) = response, !reply.isCancelled else {
@@ -72,8 +79,8 @@ extension JobService {
                         reply)
                 }
                 guard !isAttached, let record, record.shouldRun,
-                    record.holder != nil || record.job?.spec == job
-                else { return declare() }
+                    record.holder != nil || record.job?.spec == job.admitted(over: record.job?.spec)
+                else { return declare(over: record?.job) }
                 watch(record, isOwn: false)
             }
         }

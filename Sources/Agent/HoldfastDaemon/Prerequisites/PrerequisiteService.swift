@@ -57,7 +57,7 @@ final class PrerequisiteService {
         self.wait(for: round, until: round.start + .nanoseconds(timeout.wholeNanoseconds)) {
             completion(round.survey)
         }
-        self.context.refreshAll { _ in self.start(round) { jobs } }
+        self.context.refreshAll { _ in self.start(round, jobs: { jobs }) }
     }
 
     /// Checks the cluster's jobs, and calls `completion` after at most `statusTimeout`.
@@ -105,7 +105,10 @@ final class PrerequisiteService {
         let round = Round()
         self.rounds = (round, self.rounds.current)
         self.context.refreshAll { _ in
-            self.start(round) { [keys = self.node.cache.keys] in
+            let keys = self.node.cache.keys
+            self.start(round) {
+                ClusterCache.warnings(aboutSpared: keys.map { ($0.key, $0.value.record) })
+            } jobs: {
                 keys.compactMap { key, cached in
                     guard let job = cached.record.job, !job.isStoppedByUser,
                         cached.record.idleReason != .finished,
@@ -132,14 +135,19 @@ final class PrerequisiteService {
         }
     }
 
-    private func start(_ round: Round, jobs: @escaping @Sendable () -> [(Key, JobSpec)]) {
+    private func start(
+        _ round: Round, warnings: @escaping @Sendable () -> [String] = { [] },
+        jobs: @escaping @Sendable () -> [(Key, JobSpec)]
+    ) {
         let (cache, now) = (self.node.cache, NodeDriver.now())
         let hosts = cache.candidates(at: now).filter {
             $0.host == cache.host || !cache.isUnreachable($0.host, at: now)
         }
         round.survey.uncheckedHosts = Set(hosts.map(\.host))
         self.node.blocking.run(in: .prerequisiteSurveys, timeout: nil) {
-            PrerequisiteSurvey(jobs(), hosts: hosts)
+            var survey = PrerequisiteSurvey(jobs(), hosts: hosts)
+            survey.warningsAboutSparedJobs = warnings()
+            return survey
         } then: { survey in
             round.survey = survey ?? round.survey
             round.lastAnswer = .now()

@@ -31,6 +31,8 @@ struct PrerequisiteSurvey: Sendable {
     private(set) var questions: [HostName: [Prerequisite]] = [:]
     var problems: [HostName: [Prerequisite: Problem]] = [:]
     var uncheckedHosts: Set<HostName> = []
+    /// The stored jobs whose next change would be refused, in a survey of the cluster's own jobs.
+    var warningsAboutSparedJobs: [String] = []
     private let hosts: [PlacementOrder.Candidate]
     private var keys: [Key] = []
     /// The jobs that need each prerequisite, as ascending indices of `keys`.

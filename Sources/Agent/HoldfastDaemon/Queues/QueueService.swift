@@ -5,6 +5,7 @@ import HoldfastNode
 import HoldfastRecords
 import HoldfastServer
 import HoldfastSpec
+import HoldfastShell
 
 /// Serves the API requests for queues and their tasks.
 ///
@@ -177,7 +178,12 @@ final class QueueService {
                         self.result(ofAdding: name, .entry(entry, .exists), isNewQueue: false))
                 }
             }
-            let creates = request.create == true && request.arguments == nil
+            // A refused task creates no queue.
+            let newQueueFailure =
+                request.create == true
+                ? Self.outsideWorkFailure(of: task, in: JobSpec(command: []), queue) : nil
+            let creates =
+                request.create == true && request.arguments == nil && newQueueFailure == nil
             // The dependencies are read first, so that a refused request creates no queue.
             self.resolve(after) { result in
                 switch result {
@@ -185,10 +191,13 @@ final class QueueService {
                     task.dependencies = dependencies
                     self.ensureQueue(
                         queue, creatingAs: creates ? role : nil, auditor,
-                        { completion(.failure($0)) }
+                        { completion(.failure($0.exitStatus == .unknownKey ? newQueueFailure ?? $0 : $0)) }
                     ) { spec, isNew in
                         if let failure = scope.mismatch(of: task, with: spec, queue) {
                             return completion(.failure(failure))
+                        }
+                        if let failure = Self.outsideWorkFailure(of: task, in: spec, queue) {
+                            return reportExistingTask(or: failure)
                         }
                         write(task, if: .absent, isNew: isNew, tries: 5)
                     }
@@ -206,6 +215,20 @@ final class QueueService {
         } catch {
             completion(.failure(error))
         }
+    }
+
+    /// Returns an error if a task's own words visibly hand work to a daemon, and may not.
+    private static func outsideWorkFailure(of task: QueuedTask, in spec: JobSpec, _ queue: Key)
+        -> APIFailure?
+    {
+        guard !task.allowsOutsideWork, !spec.allowsOutsideWork,
+            let handoff = DaemonDelegatingCommand.find(inJob: task.job(in: spec).command),
+            // C42: a queue that was stored with such a command keeps taking tasks.
+            DaemonDelegatingCommand.find(inJob: spec.taskProgram ?? []) == nil
+        else { return nil }
+        return APIFailure(
+            status: 409, summary: "cannot add a task to '\(queue)'", why: handoff.problem,
+            next: handoff.remedy + "; nothing was added", exit: .badData)
     }
 
     /// Returns an error if a running task cannot store its successor.
@@ -289,7 +312,10 @@ final class QueueService {
         var spec = JobSpec(command: QueuePolicy.placeholderCommand)
         (spec.queue, spec.role) = (QueuePolicy(), role)
         spec.setOrphanPolicy(nil)
-        if let failure = self.context.validationFailure(for: [(queue, spec)]) {
+        spec = spec.admitted(over: nil)
+        if let failure = self.context.validationFailure(for: [(queue, spec)])
+            ?? self.node.cache.admissionFailure(for: [(queue, spec)])
+        {
             return onFailure(failure)
         }
         self.node.request(.change(queue, .run(spec))) { response in
@@ -361,6 +387,7 @@ final class QueueService {
             directory: request.directory, priority: priority, added: self.now,
             delay: .seconds(request.delay ?? 0))
         task.dependencies = after.map { TaskDependency(id: $0.id, token: 0) }
+        task.allowsOutsideWork = request.outsideWork == true
         let size = task.bytes.count
         guard size <= QueuedTask.byteLimit, task.environment.count <= Self.maxEnvironmentVariables
         else {

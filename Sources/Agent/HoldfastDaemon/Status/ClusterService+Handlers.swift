@@ -28,6 +28,7 @@ extension ClusterService {
                 request.withRedactionPolicy { redaction in
                     prerequisites.checkDefinedJobs { survey in
                         request.charged { status.prerequisites = survey.report(for: redaction) }
+                        status.warnings += survey.warningsAboutSparedJobs
                         request.reply(.success(status))
                     }
                 }
@@ -42,8 +43,11 @@ extension ClusterService {
             request.decode(inBackground: true) {
                 try JobService.jobs(in: $0)
             } then: { jobs in
-                prerequisites.check(jobs, within: request[.wait] ?? .seconds(30)) { survey in
-                    request.reply(.success(survey.report(for: nil)))
+                self.context.refreshAll { _ in
+                    let jobs = self.node.cache.underPresentRules(self.node.cache.admitted(jobs))
+                    prerequisites.check(jobs, within: request[.wait] ?? .seconds(30)) { survey in
+                        request.reply(.success(survey.report(for: nil)))
+                    }
                 }
             }
         }

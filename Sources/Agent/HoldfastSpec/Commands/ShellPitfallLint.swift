@@ -37,9 +37,15 @@ struct ShellPitfallLint {
             warnings += LiteralVariableLint.cronVariableNotes(for: job.spec).map { (position, $0) }
         }
         warnings += Self.hookWarnings(for: job)
-        if let position = job.fieldPositions[.preStart] {
-            warnings += job.spec.plan.preStart.compactMap { Self.lastingEffect(of: $0.command) }
-                .map { (position, "'pre_start' " + $0) }
+        if let position = job.fieldPositions[.preStart],
+            job.spec.plan.preStart.contains(where: { LastingEffect(of: $0.command) == .mount })
+        {
+            warnings.append(
+                (
+                    position,
+                    "'pre_start' mounts a file system, which stays mounted after the run and on a "
+                        + "host that is cut off; a shared disk needs storage that fences the old host"
+                ))
         }
         if let field = job.spec.fieldThatSignals, let problem = job.spec.mainProcessProblem,
             let position = job.fieldPositions[.shell] ?? job.fieldPositions[.command]
@@ -115,29 +121,6 @@ struct ShellPitfallLint {
                 position, "\(quoted(variable)) is not expanded in a list of arguments; \(advice)"
             )
         }
-    }
-
-    /// Describes the state that a hook creates in the kernel, and that outlives the run.
-    private static func lastingEffect(of command: [String]) -> String? {
-        let script = JobFieldCodec.shellScript(of: command) ?? command.joined(separator: " ")
-        for part in script.split(whereSeparator: { ";&|\n(".contains($0) }) {
-            let words = part.split(separator: " ").filter { !$0.hasPrefix("-") }
-                .drop { ["if", "then", "else", "do", "exec", "sudo", "!"].contains($0) }
-            let (program, arguments) = (
-                words.first?.split(separator: "/").last, Array(words.dropFirst())
-            )
-            if program == "mount", !arguments.isEmpty {
-                return "mounts a file system, which stays mounted after the run and on a host that "
-                    + "is cut off; a shared disk needs storage that fences the old host"
-            }
-            if program == "ip", arguments.count > 1, "address".hasPrefix(arguments[0]),
-                ["add", "replace"].contains(where: { $0.hasPrefix(arguments[1]) })
-            {
-                return "adds an IP address, which stays after the run and can then be on two "
-                    + "hosts; set 'address' instead"
-            }
-        }
-        return nil
     }
 
     private static func referencesVariable(_ value: String) -> Bool {

@@ -48,6 +48,7 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
     case onQuorumLoss = "on_quorum_loss"
     case freezeLimit = "freeze_limit"
     case leftovers
+    case outsideWork = "outside_work"
     case logs
     case onFailure = "on_failure"
     case onRecovery = "on_recovery"
@@ -98,6 +99,7 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
         case .onQuorumLoss: .choice(self, \.onQuorumLoss, by: \.keyword)
         case .freezeLimit: .timeLimit(self, \.freezeLimit)
         case .leftovers: .leftovers
+        case .outsideWork: .outsideWork
         case .logs: .logs
         case .onFailure: .alertHook(self, \.onFailure)
         case .onRecovery: .alertHook(self, \.onRecovery)

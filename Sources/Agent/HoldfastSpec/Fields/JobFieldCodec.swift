@@ -96,6 +96,18 @@ extension JobFieldCodec {
             })
     }
 
+    /// The codec for `outside_work`, whose default is never written, because rc3 rejects the field.
+    static var outsideWork: Self {
+        Self(
+            read: { node, job, diagnostics in
+                job.spec.allowsOutsideWork =
+                    diagnostics.parseChoice(
+                        node, of: "outside_work", among: [("refuse", false), ("allow", true)])
+                    ?? false
+            },
+            write: { spec, _ in spec.allowsOutsideWork ? .plain("allow") : nil })
+    }
+
     /// The job fields that are not allowed in a stored template.
     static let disallowedInTemplates = Self.disallowedInQueues.filter {
         ![.port, .restart, .maxInstances].contains($0)

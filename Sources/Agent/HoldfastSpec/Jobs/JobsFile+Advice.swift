@@ -22,7 +22,6 @@ extension JobsFile {
                 !$0.spec.isService && $0.spec.schedule == nil
                     && [.onFailure, .onHostLoss].contains($0.spec.restart.condition)
             }.map(\.key))
-        var runtimeDirectoryOwners: [String: Key] = [:]
         var sequenceUsers: [IDSequenceName: [Key]] = [:]
         let chains = Dictionary(self.dependencyGraph.ambiguousChains.map { ($0.key, $0) }) { $1 }
         for job in self.jobs {
@@ -46,34 +45,16 @@ extension JobsFile {
             {
                 add(.shell, "'holdfast signal' \(problem)")
             }
-            if !spec.plan[.state].isEmpty,
-                spec.placement.requiredHosts.count != 1
-            {
-                add(
-                    .stateDirectory,
-                    "'state_directory' is local to each host and does not move with the job; "
-                        + "mount shared storage there, or pin the job with 'hosts.require'")
-            }
-            for name in spec.plan[.runtime] {
-                if let other = runtimeDirectoryOwners[name] {
-                    add(
-                        .runtimeDirectory,
-                        "\(quoted(job.key.text)) has the same 'runtime_directory' as "
-                            + "\(quoted(other.text)), and a start of either empties it; give each "
-                            + "job its own")
-                } else {
-                    runtimeDirectoryOwners[name] = job.key
-                }
-            }
             if let sequence = spec.number?.sequence {
-                if let others = sequenceUsers[sequence], others.count == 1 {
+                // In one pool, this is a `JobHazard`.
+                if let others = sequenceUsers[sequence], others.count == 1,
+                    job.key.template == nil || job.key.template != others[0].template
+                {
                     add(
                         .number,
                         "\(quoted(others[0].text)) and \(quoted(job.key.text)) get the same number "
-                            + "from '\(sequence)' if they run on the same host; for a number per "
-                            + "job, replace 'number' and start the command with 'holdfast lock "
-                            + "ids/\(shell: sequence) -n \(shell: Limits.lockPermitCount) --number --'"
-                    )
+                            + "from '\(sequence)' if they run on the same host; "
+                            + HostResourceUsers.remedy(forSharedNumberOf: sequence))
                 }
                 sequenceUsers[sequence, default: []].append(job.key)
             }

@@ -311,9 +311,9 @@ public struct KeyDocument: Codable, Sendable {
     ///
     /// It is present only if the client may read the job's logs.
     public var statusText: String?
-    /// Set if the job has a default that new jobs no longer get.
+    /// Set if the job runs with the defaults and checks of an earlier release.
     ///
-    /// It keeps that value until its definition changes.
+    /// It keeps them until a change of its definition restarts it.
     public var hasEarlierDefaults: Bool?
     /// The jobs in `depends_on` that keep this job from starting.
     public var waitingFor: [String]?

@@ -33,6 +33,8 @@ public struct TaskRequest: Codable, Sendable {
     ///
     /// The tasks must exist.
     public var after: [String]?
+    /// Whether the task may hand work to a daemon or another machine, as with its queue's `outside_work: allow`.
+    public var outsideWork: Bool?
 
     /// The status of the error for a request that has `command` instead of `arguments`, or the
     /// reverse.
@@ -46,6 +48,7 @@ public struct TaskRequest: Codable, Sendable {
 
     enum CodingKeys: String, TypoSuggestingCodingKey {
         case command, arguments, env, directory, key, delay, priority, create, again, after
+        case outsideWork = "outside_work"
     }
 }
 

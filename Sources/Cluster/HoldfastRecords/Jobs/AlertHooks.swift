@@ -332,6 +332,12 @@ extension JobSpec {
         other.start = self.start
         other.placement.spread = self.placement.spread
         other.placement.companion = self.placement.companion
+        // A job that is not strict runs as if it had both settings.
+        if !self.isStrict || !other.isStrict {
+            other.isStrict = self.isStrict
+            other.allowsOutsideWork = self.allowsOutsideWork
+            other.freezesWithoutLimit = self.freezesWithoutLimit
+        }
         // It applies from the next run, and must not repeat a one-time job.
         if self.runsOnce { other.orphanPolicy = self.orphanPolicy }
         // The other restart settings are read from the record when a run ends.

@@ -102,8 +102,8 @@ extension JobSpec {
             set: { $0.restart.moveAfter = $1 }),
         .init(30, .text(), get: { $0.summary }, set: { $0.summary = $1 }),
         .init(
-            31, .list(of: .integer(), limit: 256), default: [0], get: { $0.successCodes },
-            set: { $0.successCodes = $1 }),
+            31, .list(of: .integer(), limit: 256), default: [0],
+            get: { $0.storedSuccessCodes }, set: { $0.storedSuccessCodes = $1 }),
         .init(
             32, .list(of: .key, limit: Limits.dependencyCount), default: [],
             get: { $0.dependencies }, set: { $0.dependencies = $1 }),

@@ -110,6 +110,7 @@ extension JobSpec {
 
     /// Turns the definition that describes a job with earlier defaults back into that job.
     package mutating func restoreEarlierDefaults() {
+        guard self.container == nil, self.runsOnce || self.queue != nil else { return }
         self.orphanPolicy = self.oneTimePolicy == .wait ? .wait : nil
         self.restart.limit = self.restartLimit
     }

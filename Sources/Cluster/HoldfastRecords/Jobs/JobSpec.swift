@@ -23,8 +23,12 @@ package struct JobSpec: Hashable, Sendable {
     package var onQuorumLoss: QuorumLossAction
     /// How long a process may stay frozen before it is killed.
     ///
-    /// If `nil`, it stays frozen until its host's session is closed.
+    /// This is the value that the definition names. See `effectiveFreezeLimit`.
     package var freezeLimit: Duration?
+    /// Whether the definition has `freeze_limit: never`.
+    package var freezesWithoutLimit = false
+    /// Whether work that the job hands to a daemon or another machine may outlive its run.
+    package var allowsOutsideWork = false
     package var logs: LogPolicy
     /// The policy for processes that outlive the main process, as it is stored.
     ///
@@ -176,11 +180,13 @@ package struct Placement: Hashable, Sendable {
     package var companion = Companion.automatic
     /// The job's floating addresses in ascending order, which only some hosts can have (G30).
     package var addresses: [IPPrefix] = []
+    /// Whether the hosts with `Candidate.noCgroupsLabel` are excluded, as for every strict job.
+    package var needsCgroups = false
 
     /// The names of the only hosts that may run the job, if `require` names any.
     package var requiredHosts: [String] { self.require.filter { $0.name == "host" }.map(\.value) }
 
-    /// Whether every host is eligible.
+    /// Whether the definition excludes no host.
     package var isUnrestricted: Bool { self.require.isEmpty && self.addresses.isEmpty }
 
     package init(require: [Label] = [], prefer: [Label] = [], spread: Spread = .none) {

@@ -56,6 +56,8 @@ package struct QueuedTask: StoredRecord, Hashable, Sendable {
     package var priority: Int8
     /// The role of the client that added the task.
     package var role = JobRole.administrator
+    /// Whether the task may hand work to a daemon, even if its queue may not.
+    package var allowsOutsideWork = false
     package var added: WallTime
     /// The earliest cluster time at which the task may run next.
     package var due: WallTime
@@ -226,6 +228,7 @@ package struct QueuedTask: StoredRecord, Hashable, Sendable {
             self.arguments.flatMap { arguments in queue.taskProgram.map { $0 + arguments } }
             ?? self.command
         spec.role = min(queue.role, self.role)
+        spec.allowsOutsideWork = queue.allowsOutsideWork || self.allowsOutsideWork
         // The state directory is the default working directory.
         if queue.directory == nil, queue.plan[.state].isEmpty {
             spec.directory = self.directory
@@ -279,8 +282,11 @@ package struct QueuedTask: StoredRecord, Hashable, Sendable {
                 // A successor has none of its own, which bounds the recursion.
                 try QueuedTask(
                     bytes: try r.blob(limit: Self.byteLimit),
-                    fields: Array(Self.trailingFields.prefix(1)))
+                    fields: Self.trailingFields.filter { $0.number != 2 })
             }, get: { $0.successor }, set: { $0.successor = $1 }),
+        .init(
+            128, .bool, default: false, get: { $0.allowsOutsideWork },
+            set: { $0.allowsOutsideWork = $1 }),
     ]
 
     package var bytes: [UInt8] {

@@ -26,7 +26,8 @@ extension JobDocument {
         -> JobSpec
     {
         var spec = try self.storedSpec(of: key)
-        if document.hasEarlierDefaults == true { spec.restoreEarlierDefaults() }
+        spec.isStrict = document.hasEarlierDefaults != true
+        if !spec.isStrict { spec.restoreEarlierDefaults() }
         return spec
     }
 }

@@ -79,7 +79,6 @@ struct ApplyCommand: ParsableCommand {
             let deletions = try self.confirmDeletions(&declaration, client)
             Output.notes(file.localWarnings)
             Output.noteNextTicks(of: file)
-            Output.warnOfDaemons(in: file)
             client.warnOfHold()
             watcher = try DeploymentWatcher(of: file.file, client) { [sets = declaration.sets] in
                 try await $0.apply(jobs, prune: deletions, sets: sets, options: options) { count in

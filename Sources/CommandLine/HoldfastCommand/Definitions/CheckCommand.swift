@@ -14,9 +14,9 @@ struct CheckCommand: ParsableCommand {
             treat them as errors. With --cluster, every host that may run a job is checked \
             instead, and anything that is missing there is an error.
 
-            A warning is printed for a command that visibly hands work to a daemon or another \
-            machine, such as 'docker run', 'systemd-run' or 'ssh'. Holdfast cannot stop that \
-            work, so two copies can run at once. Warnings do not change the exit status.
+            A setting with which a job could run twice or lose data is an error, such as a command \
+            that hands work to a daemon without 'outside_work: allow'. Every job counts as new. \
+            With --cluster, a job that the cluster has in the same form is accepted, as by 'apply'.
 
             A host configuration is recognized by its fields. Check it as root on its own host, \
             where its users, directories, addresses and certificates are also tried.
@@ -72,6 +72,20 @@ struct CheckCommand: ParsableCommand {
         guard isValid else { throw ExitCode(ExitStatusCode.negative.rawValue) }
     }
 
+    /// Returns the errors that apply only to new and changed jobs.
+    private func hazardErrors(of file: JobsFile) throws -> [Diagnostic] {
+        let errors = file.hazardErrors()
+        guard self.cluster, !errors.isEmpty else { return errors }
+        let jobs = file.jobs.map { ApplyRequest.Job(key: $0.key.text, job: JobDocument($0.spec)) }
+        var sets = ApplyRequest.Sets()
+        sets.overrides = true
+        let plan = try self.connection.client().plan(.init(file: file, jobs: jobs, sets: sets))
+        guard plan.refusal != nil else { return [] }
+        let changed = Set(
+            plan.jobs.filter { $0.outcome != .unchanged }.map { ByteEqualString($0.key) })
+        return file.hazardErrors { changed.contains(ByteEqualString($0.text)) }
+    }
+
     private func checkJobs(in files: [(name: String, bytes: [UInt8])]) throws {
         let jobs: JobsFile
         do {
@@ -85,7 +99,8 @@ struct CheckCommand: ParsableCommand {
             jobs.localWarnings + jobs.advice + (self.cluster ? [] : jobs.externalDependencyNotes),
             all: self.allNotes)
         Output.noteNextTicks(of: jobs, all: self.allNotes)
-        Output.warnOfDaemons(in: jobs, all: self.allNotes)
+        let hazards = try self.hazardErrors(of: jobs)
+        for hazard in hazards { Output.error(TerminalSanitizer.sanitize(hazard.description)) }
         var report: PrerequisiteReport?
         if self.cluster {
             let client = try self.connection.client()
@@ -97,7 +112,7 @@ struct CheckCommand: ParsableCommand {
         for problem in hostProblems {
             Output.error(self.local ? "\(problem)" : "\(problem) (note; an error with --local)")
         }
-        if self.local && !hostProblems.isEmpty || report?.missing.isEmpty == false {
+        if !hazards.isEmpty || self.local && !hostProblems.isEmpty || report?.missing.isEmpty == false {
             throw ExitCode(ExitStatusCode.negative.rawValue)
         }
         let count = jobs.jobs.count

@@ -206,9 +206,9 @@ final class Drill {
         observation.silent = observation.activity.isEmpty
         step.freeze = observation
         step.message = "silent: " + observation.checks.joined(separator: ", ")
-        if let handoff = DaemonDelegatingCommand.find(in: self.plan.spec.command) {
+        if let handoff = DaemonDelegatingCommand.find(inJob: self.plan.spec.command) {
             step.message? += ". The work that '\(handoff.client)' started was not frozen"
-            step.hint = handoff.destination.hint
+            step.hint = handoff.hint
             step.freeze?.silent = false
             step.result = .failed
         }

@@ -173,8 +173,8 @@ struct DrillPlan {
         if self.isKilled, !self.spec.alertHooks.onFailure.isEmpty {
             notes.append("warning: the kill is a failure, so 'on_failure' may send an alert")
         }
-        if let handoff = DaemonDelegatingCommand.find(in: self.spec.command) {
-            notes.append("warning: \(handoff.warning)")
+        if let handoff = DaemonDelegatingCommand.find(inJob: self.spec.command) {
+            notes.append("warning: \(handoff.problem)")
         }
         return notes
     }

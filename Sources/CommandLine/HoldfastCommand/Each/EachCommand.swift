@@ -4,6 +4,7 @@ internal import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastRecords
 internal import HoldfastSpec
+internal import HoldfastShell
 
 /// `holdfast each`: runs a command for each line of standard input, in parallel across the hosts.
 struct EachCommand: TimeLimitedCommand, Sendable {
@@ -171,7 +172,13 @@ struct EachCommand: TimeLimitedCommand, Sendable {
         do {
             // Invalid options are reported once, not for each line.
             _ = try self.localOptions.makeJob(self.command)
-            Output.warnOfDaemon(in: self.command)
+            if !self.options.outsideWork,
+                let handoff = DaemonDelegatingCommand.find(inJob: self.command)
+            {
+                throw CommandFailure(
+                    summary: "cannot run the command", why: handoff.problem, next: handoff.remedy,
+                    exitStatus: .badData)
+            }
             Output.noteLiteralVariables(in: self.command, self.options.environment)
             if let column = EachTemplate(self.command).columnPlaceholder {
                 Output.error("warning: \(column) is not replaced; use {} for the line")

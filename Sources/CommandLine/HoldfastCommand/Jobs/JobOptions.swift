@@ -63,6 +63,12 @@ struct JobOptions: ParsableArguments {
                 + "(default: wait if the command is never restarted)", valueName: "wait|stop"))
     var leftovers: String?
 
+    @Flag(help: JobOptions.outsideWorkHelp)
+    var outsideWork = false
+
+    static let outsideWorkHelp: ArgumentHelp =
+        "Let the command hand work to a daemon or another machine, where it can outlive the run."
+
     /// Builds a job definition from the options, and validates it by the same rules as a jobs file.
     ///
     /// Without `restart`, the agent chooses the policy.
@@ -92,6 +98,7 @@ struct JobOptions: ParsableArguments {
         let limits = JSON.object(omittingNil: [
             "memory": self.memory.map { .string($0) }, "cpus": self.cpus.map { .string($0) },
         ])
+        spec.allowsOutsideWork = self.outsideWork
         spec.setOrphanPolicy(nil)
         guard case .object(var fields) = JobDocument(spec, includesDefaults: false).fields else {
             preconditionFailure("a job definition is an object")

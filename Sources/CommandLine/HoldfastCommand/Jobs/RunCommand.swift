@@ -30,8 +30,8 @@ struct RunCommand: ParsableCommand {
             host, and can run beside the job. A relative program is in the job's directory. Hooks, \
             ports, addresses and the runtime directory are not copied.
 
-            Holdfast cannot stop work that the command hands to a daemon or another machine, as \
-            'docker run' and 'ssh' do. Two copies of such work can run at once.
+            Without --outside-work, the command may not hand work to a daemon or another machine, \
+            because Holdfast could not stop that work.
 
             With --attach, the job's standard input, standard output and standard error are pipes \
             to this command, without a size limit. The job is stopped if this command is \
@@ -139,7 +139,6 @@ struct RunCommand: ParsableCommand {
         let placement = Placement(require: self.require.sorted(), prefer: self.prefer.sorted())
         var job = try self.options.makeJob(
             self.command, placement, restart: self.attach ? .never : self.restart)
-        Output.warnOfDaemon(in: self.command)
         Output.noteLiteralVariables(in: self.command, self.options.environment)
         let client = try self.connection.client()
         if let like = self.like {

@@ -6,6 +6,7 @@ internal import HoldfastCore
 internal import HoldfastFastPath
 internal import HoldfastRecords
 internal import SystemPackage
+internal import HoldfastShell
 
 /// `holdfast lock`: holds a cluster-wide lock while a command runs or a process lives.
 struct LockCommand: ParsableCommand {
@@ -27,9 +28,8 @@ struct LockCommand: ParsableCommand {
             and keeps the lock held until its own command has ended. Other requests are served in order of arrival. If this host loses the quorum, the \
             holder is killed when the lease expires, unless --on-lost says otherwise.
 
-            The lock does not cover work that the command hands to a daemon or another machine, \
-            as 'docker run' and 'ssh' do. Such work can continue after the lock is released or \
-            lost.
+            The lock does not cover work that the command hands to a daemon or another machine. \
+            Such work can continue after the lock is released or lost.
 
             With --number, the command also gets HOLDFAST_NUMBER: the lowest number from 1 to -n \
             that no other holder has. The number is free again when the lock is released.
@@ -204,7 +204,10 @@ struct LockCommand: ParsableCommand {
                 .run(within: self.timeout ?? LockBreaker.defaultTimeout, all: self.all)
         }
         let client = try self.connection.localClient(for: "hold a lock")
-        Output.warnOfDaemon(in: self.command)
+        if let handoff = DaemonDelegatingCommand.find(in: self.command) {
+            Output.error(TerminalSanitizer.sanitize("warning: \(handoff.problem)"))
+            Output.error("hint: \(handoff.hint)")
+        }
         // Fork the child before any thread is started.
         let child =
             self.command.isEmpty ? nil : try HoldfastProgram.handoff.child ?? self.fork(for: client)

@@ -120,6 +120,9 @@ struct QueueAddCommand: ParsableCommand {
             valueName: "path"), completion: .directory)
     var directory: String?
 
+    @Flag(help: JobOptions.outsideWorkHelp)
+    var outsideWork = false
+
     @Flag(help: "Print the task as JSON.")
     var json = false
 
@@ -146,6 +149,7 @@ struct QueueAddCommand: ParsableCommand {
             self.key, self.delay?.inSeconds, self.priority
         )
         (request.create, request.again) = (self.create ? true : nil, self.again ? true : nil)
+        request.outsideWork = self.outsideWork ? true : nil
         request.after = self.after.isEmpty ? nil : self.after
         let task = try self.add(request)
         if task.didDefineQueue == true {
@@ -182,7 +186,6 @@ struct QueueAddCommand: ParsableCommand {
             if program.contains("/") { whole.command?[0] = try JobOptions.absolutePath(program) }
             do {
                 let task = try send(whole)
-                Output.warnOfDaemon(in: self.command)
                 Output.noteLiteralVariables(in: self.command)
                 return task
             } catch {

@@ -1,5 +1,5 @@
+internal import HoldfastCore
 internal import HoldfastRecords
-internal import HoldfastShell
 internal import HoldfastSpec
 
 /// Checks imported jobs with the parser of `holdfast check`, and turns its errors into comments.
@@ -27,7 +27,7 @@ enum ImportValidator {
             let writer = ImportedJobsFormatter(validating: jobs)
             do {
                 let file = try JobsFile.parse(text: writer.text, file: "")
-                return Self.warnOfDaemons(in: file, writer, &jobs)
+                return Self.resolveHazards(in: file, writer, &jobs)
             } catch {
                 for problem in error.errors {
                     let owner = writer.owners[problem.line]
@@ -58,16 +58,31 @@ enum ImportValidator {
         }
     }
 
-    private static func warnOfDaemons(
+    /// Lets a schedule hand its work to a daemon, and comments out every other job with a hazard.
+    ///
+    /// A tick of the original did not wait for such work either. A service would be doubled by its first restart.
+    private static func resolveHazards(
         in file: JobsFile, _ writer: ImportedJobsFormatter, _ jobs: inout [ImportedJob]
     ) {
+        var (specs, owners) = ([(Key, JobSpec)](), [Key: Int]())
         for definition in file.jobs {
-            guard let client = DaemonDelegatingCommand.find(in: definition.spec.command),
-                let index = writer.owners[definition.position.line]?.job,
-                let field = jobs[index].command
-            else { continue }
-            jobs[index].warn(
-                field.line, "\(client.warning) To fix that, \(client.destination.hint)")
+            guard let index = writer.owners[definition.position.line]?.job else { continue }
+            var spec = definition.spec
+            if jobs[index].isScheduled, let hazard = JobHazard.outsideWork(of: definition.key, spec) {
+                let line = jobs[index].command?.line ?? jobs[index].origin
+                spec.allowsOutsideWork = true
+                jobs[index].set("outside_work", "allow", line, remark: "The work can outlive its run.")
+                jobs[index].warn(line, "\(hazard.problem).")
+            }
+            specs.append((definition.key, spec))
+            owners[definition.key] = index
+        }
+        for hazard in JobHazard.find(in: specs) {
+            guard let index = owners[hazard.key], !jobs[index].isDisabled else { continue }
+            let field = hazard.field == .command ? jobs[index].command : jobs[index].fields[hazard.field.rawValue]
+            jobs[index].disable(
+                field?.line ?? jobs[index].origin,
+                "Holdfast refuses it: \(hazard.problem). To fix that, \(hazard.remedy).")
         }
     }
 }

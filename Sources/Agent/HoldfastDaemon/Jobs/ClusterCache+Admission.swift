@@ -1,0 +1,140 @@
+import HoldfastAPI
+import HoldfastControllers
+import HoldfastCore
+import HoldfastRecords
+import HoldfastSpec
+
+/// Holds new and changed definitions to rules from which stored jobs are spared (C42).
+///
+/// The cache must be complete, because a job that it lacks counts as new.
+extension ClusterCache {
+    /// The number of instances of a pool with which a new one is compared.
+    private static let comparedSiblingCount = 8
+    /// The number of jobs that `holdfast status` names for each field.
+    private static let listedHazardCount = 100
+
+    /// Returns the specifications to store for submitted definitions.
+    ///
+    /// A further instance of a pool is as strict as the stored ones.
+    func admitted(_ jobs: [(Key, JobSpec)]) -> [(Key, JobSpec)] {
+        var siblings: [Key: [(Key, JobSpec)]] = [:]
+        return jobs.map { key, spec in
+            let stored = self.keys[key]?.record.job?.spec
+            guard stored == nil, let pool = key.template else {
+                return (key, spec.admitted(over: stored))
+            }
+            let spared = siblings[pool] ?? self.sparedInstances(of: pool)
+            siblings[pool] = spared
+            let isSpared = spared.contains { spec.isInstance(key, like: $1, $0) }
+            return (key, spec.admitted(over: isSpared ? spec : nil))
+        }
+    }
+
+    private func sparedInstances(of pool: Key) -> [(Key, JobSpec)] {
+        let instances = (self.index.pools[pool]?.all ?? []).lazy.compactMap { key -> (Key, JobSpec)? in
+            guard let job = self.keys[key]?.record.job, !job.isTransient, !job.spec.isStrict else {
+                return nil
+            }
+            return (key, job.spec)
+        }
+        return Array(instances.prefix(Self.comparedSiblingCount))
+    }
+
+    /// Returns whether an admitted definition is one to which the rules apply.
+    func isNewOrChanged(_ key: Key, _ spec: JobSpec) -> Bool {
+        guard var stored = self.keys[key]?.record.job?.spec else { return spec.isStrict }
+        stored.role = spec.role
+        return stored != spec
+    }
+
+    /// Returns admitted definitions as the hosts must check them: strict if they are new or changed.
+    func underPresentRules(_ jobs: [(Key, JobSpec)]) -> [(Key, JobSpec)] {
+        jobs.map { key, spec in
+            (key, self.isNewOrChanged(key, spec) ? spec.admitted(over: nil) : spec)
+        }
+    }
+
+    /// Returns the error for the first of the admitted `jobs` that breaks a rule.
+    ///
+    /// The `dropped` jobs end before these start.
+    func admissionFailure(for jobs: [(Key, JobSpec)], dropping dropped: Set<Key> = [])
+        -> APIFailure?
+    {
+        let changed = jobs.filter(self.isNewOrChanged)
+        guard !changed.isEmpty else { return nil }
+        let hazard =
+            JobHazard.find(in: changed, beside: self.jobs(with: jobs, without: dropped)).first
+            ?? changed.lazy.compactMap(self.abandonedState).first
+        return hazard.map(APIFailure.init)
+    }
+
+    /// Returns the present and staged definitions as they would be after a request.
+    private func jobs(with submitted: [(Key, JobSpec)], without dropped: Set<Key>)
+        -> [(Key, JobSpec)]
+    {
+        let replaced = dropped.union(submitted.map(\.0))
+        return submitted
+            + self.keys.compactMap { key, cached in
+                let record = cached.record
+                let staged = record.mark?.isPending == true ? record.mark?.target?.spec : nil
+                guard let spec = staged ?? (record.canRun ? record.job?.spec : nil),
+                    !replaced.contains(key)
+                else { return nil }
+                return (key, spec)
+            }
+    }
+
+    /// Returns the host on which a job runs or has last run.
+    func lastHost(of key: Key) -> HostName? {
+        let record = self.keys[key]?.record
+        return (record?.holder?.session ?? record?.lastOutcome?.session)?.host
+    }
+
+    /// Returns the hazard of pinning an active job to another host than the one with its state.
+    private func abandonedState(_ key: Key, _ spec: JobSpec) -> JobHazard? {
+        guard let job = self.keys[key]?.record.job, !job.isStoppedByUser, !spec.hasMovableState,
+            // The launches of such a job have found a network file system.
+            !job.spec.isStrict || !job.spec.hasMovableState,
+            let name = spec.plan[.state].first(where: job.spec.plan[.state].contains),
+            let host = self.lastHost(of: key), let new = spec.placement.requiredHosts.first,
+            new != host.text, job.spec.placement.requiredHosts != [new]
+        else { return nil }
+        return JobHazard(
+            key: key, field: .hosts,
+            problem: "its 'state_directory' '\(name)' is on \(host), and does not move to \(new)",
+            remedy: "pin it to \(host); or run 'holdfast stop \(shell: key)', copy the directory, "
+                + "apply the file and start the job")
+    }
+
+    /// Returns the warnings about the stored jobs whose next change would be refused.
+    ///
+    /// It takes time linear in the number of jobs, so it must not run on an event loop.
+    static func warnings(aboutSpared records: [(Key, KeyRecord)]) -> [String] {
+        let jobs = records.compactMap { key, record -> (Key, JobSpec)? in
+            guard let job = record.job, !job.isTransient, !record.isTemplateKey,
+                !ReservedKeyPrefixes.isReserved(key.text)
+            else { return nil }
+            return (key, job.spec)
+        }
+        let spared = jobs.filter { !$1.isStrict }
+        let reasons =
+            JobHazard.find(in: spared, beside: jobs).map { ("'\($0.field.rawValue)'", $0.key) }
+            + spared.filter(\.1.hasMovableState).map {
+                ("'state_directory', unless it is on a network file system", $0.0)
+            }
+        return Dictionary(grouping: reasons, by: \.0).map { reason, jobs in
+            let names = jobs.map(\.1).sorted().prefix(Self.listedHazardCount).map(\.text)
+            let more = jobs.count > names.count ? " and \(jobs.count - names.count) more" : ""
+            return "the next change of these jobs will be refused because of \(reason): "
+                + names.joined(separator: ", ") + more + ". 'holdfast check FILE' says what to write"
+        }.sorted()
+    }
+}
+
+extension APIFailure {
+    init(_ hazard: JobHazard) {
+        self.init(
+            status: 409, summary: "cannot accept job '\(hazard.key)'", why: hazard.problem,
+            next: hazard.remedy + "; nothing was changed", exit: .badData)
+    }
+}
