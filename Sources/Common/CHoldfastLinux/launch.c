@@ -114,12 +114,19 @@ static bool has_runner(const struct holdfast_launch *plan) {
     return plan->runner_descriptors[0] >= 0;
 }
 
-/* Moves the report socket to 3 and the runner's descriptors to 4 to 6, and closes all others. */
+/*
+ * Moves the report socket to 3, the runner's descriptors to 4 to 6, and the watcher's socket behind
+ * them, and closes all others.
+ */
 static long close_foreign_descriptors(struct holdfast_launch *plan) {
-    long kept[4] = {plan->report};
+    long kept[5] = {plan->report};
     int count = 1;
     for (; count < 4 && plan->runner_descriptors[count - 1] >= 0; count++) {
         kept[count] = plan->runner_descriptors[count - 1];
+    }
+    if (plan->watcher >= 0) {
+        kept[count] = plan->watcher;
+        plan->watcher = 3 + count++;
     }
     /* First move each descriptor out of the range that the next loop overwrites. */
     for (int index = 0; index < count; index++) {
@@ -514,6 +521,37 @@ static int prepare_runner(struct holdfast_launch *plan) {
     return result < 0 ? fail(plan, HOLDFAST_STEP_LIMITS, result) : 0;
 }
 
+/* Hands the run's connections to the watcher (G32). Returns 0, or the child's exit status. */
+static int filter_connections(struct holdfast_launch *plan) {
+    bool may_use_daemon = false, has_ipv6_size = false;
+    for (char *const *path = plan->daemon_sockets; *path != NULL; path++) {
+        if (call(SYS_faccessat, AT_FDCWD, (long)*path, W_OK, 0, 0) < 0) continue;
+        may_use_daemon = true;
+        /* The address has two more bytes, and some clients add the NUL. */
+        has_ipv6_size |= strlen(*path) == 25 || strlen(*path) == 26;
+    }
+    set_capability(CAP_SYS_ADMIN, true);
+    struct holdfast_watched_run run = {holdfast_connections_filter(has_ipv6_size), 1, {-1, -1}};
+    set_capability(CAP_SYS_ADMIN, false);
+    if (run.listener == -EACCES && may_use_daemon) {
+        call(SYS_prctl, PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
+        run.listener = holdfast_connections_filter(has_ipv6_size);
+    }
+    if (run.listener >= 0 || may_use_daemon) {
+        /* Without its watcher, a run could connect to no Unix socket, so it must not survive it. */
+        long result = run.listener < 0 ? run.listener : holdfast_kill_switch_create(run.kill_switch);
+        pid_t group = (pid_t)call(SYS_getpid, 0, 0, 0, 0, 0);
+        for (int end = 0; end < 2 && result == 0; end++) {
+            result = holdfast_kill_switch_arm(run.kill_switch[end], group);
+        }
+        if (result == 0) result = holdfast_connections_send(plan->watcher, run);
+        if (result < 0) return fail(plan, HOLDFAST_STEP_CONNECTIONS, result);
+    }
+    /* The exec closes the other descriptors. */
+    call(SYS_close, plan->watcher, 0, 0, 0, 0);
+    return 0;
+}
+
 static int run_child(struct holdfast_launch *plan, pid_t parent) {
     long result;
     if (plan->cgroup_procs >= 0) {
@@ -538,7 +576,8 @@ static int run_child(struct holdfast_launch *plan, pid_t parent) {
     begin_step(plan, HOLDFAST_STEP_DEADLINE, 0);
     int timer = arm_deadline(plan);
     char program[PATH_MAX];
-    int status = has_runner(plan) ? prepare_runner(plan) : prepare_job(plan, program);
+    int status = plan->watcher < 0 ? 0 : filter_connections(plan);
+    if (status == 0) status = has_runner(plan) ? prepare_runner(plan) : prepare_job(plan, program);
     if (status != 0) return status;
     begin_step(plan, HOLDFAST_STEP_DEADLINE, 0);
     result = tie_to_parent(parent);

@@ -208,6 +208,7 @@ final class GuardLoop {
             receiver.killAndReap()
         }
         self.stopAddressKeeper()
+        self.launcher.stopWatcher()
         self.awaitHelpers()
         self.stopSentinel()
         self.guardedProcesses.killAndWriteReceipt(within: .zero)

@@ -45,6 +45,14 @@ package struct HostJobLaunchPolicy: Sendable {
         self.allow.root && (self.users == .any || account.userID == 0)
     }
 
+    /// Returns whether a job has only the rights of the default account, which no daemon obeys (G32).
+    func isUnprivilegedDefault(_ account: UserAccount, of spec: JobSpec) -> Bool {
+        self.defaultUser != nil && spec.user == self.defaultUser && spec.group == nil
+            && account.userID != 0 && account.groups.allSatisfy { $0 == account.groupID }
+            && spec.plan.capabilities?.isEmpty != false
+            && !spec.plan.preStart.contains(where: \.runsAsRoot)
+    }
+
     /// Whether this host would let a job run as root, which some fields of a plan require.
     var allowsRoot: Bool { (try? self.check(UserAccount.resolve(userID: 0))) != nil }
 

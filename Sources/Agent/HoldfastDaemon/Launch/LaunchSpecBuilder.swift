@@ -186,6 +186,9 @@ package final class LaunchSpecBuilder {
                 throw LaunchPreparationError(
                     reason: "'allow.addresses' does not include \(address.host)")
             }
+            if spec.refusesOutsideWork, !policy.isUnprivilegedDefault(account, of: spec) {
+                order.daemonAccess = isContainer ? .refusedIfFree : .refused
+            }
             order.mustStayInForeground = spec.mustStayInForeground
             if spec.needsRunner {
                 order.allowsRoot = spec.role == .administrator && policy.allowsRoot

@@ -126,6 +126,7 @@ enum holdfast_launch_step {
     HOLDFAST_STEP_RUNNER_OWNER = 18,
     HOLDFAST_STEP_PROGRAM_OWNER = 19,
     HOLDFAST_STEP_PATH_OWNER = 20,
+    HOLDFAST_STEP_CONNECTIONS = 21,
     /* Not a system error: the launch deadline passed (G5), or may have during a pause (S8). */
     HOLDFAST_STEP_DEADLINE = 64,
     /* Setting an attribute, after the switch of user. The attribute's number is added. */
@@ -167,6 +168,13 @@ struct holdfast_launch {
     int runner_descriptors[3];
     const char *runner;
     char *const *runner_arguments, *const *runner_environment;  /* NULL-terminated */
+    /*
+     * The socket of the process that answers the run's connections, or -1 if they are free (G32).
+     * Without CAP_SYS_ADMIN, the filter takes away setuid programs. It is then installed only if
+     * the caller could use one of `daemon_sockets`, which is NULL-terminated.
+     */
+    int watcher;
+    char *const *daemon_sockets;
     int cgroup;                 /* the cgroup directory to clone the child into, or -1 */
     int cgroup_procs;           /* an open cgroup.procs for the child to move itself, or -1 */
     uint64_t open_files_soft, open_files_hard;
@@ -229,6 +237,49 @@ int holdfast_launch_execute(struct holdfast_launch *plan);
  * The owner of the calling program counts as root, because that user can replace the program.
  */
 bool holdfast_is_root_controlled(const char *path);
+
+/* ---- the connections of runs: connections.c ------------------------------------------------- */
+
+/*
+ * Makes connect(2) wait for an answer, in the calling thread and all of its descendants. Addresses
+ * with the size of an IPv4 address pass at once, and so do those of IPv6 unless that is overridden.
+ *
+ * Returns the listener. Fails with -EACCES without CAP_SYS_ADMIN or PR_SET_NO_NEW_PRIVS, and with
+ * -EBUSY if another filter has a listener. Async-signal-safe. See seccomp_unotify(2).
+ */
+int holdfast_connections_filter(bool reports_ipv6_size);
+
+/* The descriptors that a filtered run hands to the process that answers it. */
+struct holdfast_watched_run {
+    int listener, log;
+    int kill_switch[2];
+};
+
+/* Sends the descriptors, and waits while the socket is full. Async-signal-safe. */
+int holdfast_connections_send(int socket, struct holdfast_watched_run run);
+/* Returns 1, with -1 for each descriptor that was lost, or 0 if the socket is closed. */
+int holdfast_connections_receive(int socket, struct holdfast_watched_run *run);
+
+/* A call of connect(2) that waits for its answer. */
+struct holdfast_connection {
+    uint64_t id;
+    pid_t thread;
+    char path[109];         /* empty unless the address is the path of a Unix socket */
+    char resolved[512];     /* without symbolic links; empty if the path leads nowhere */
+};
+
+/*
+ * Waits for the next call, and looks its path up, which can block.
+ *
+ * Returns 1, or 0 when all filtered processes are gone. Fails with -EINTR, or with -ENOENT if the
+ * caller was interrupted.
+ */
+int holdfast_connections_next(int listener, struct holdfast_connection *call);
+/* Lets the call continue if `error` is 0, and otherwise makes it fail. */
+void holdfast_connections_answer(int listener, uint64_t id, int error);
+
+/* Opens the file of `fd` again: for writing, or only as a reference (O_PATH). */
+int holdfast_reopen(int fd, bool for_writing);
 
 /* ---- background work: background.c ---------------------------------------------------------- */
 

@@ -76,6 +76,8 @@ package final class ChildLauncher {
 
     private let devNull: OwnedDescriptor
     private let openFileLimits: CurrentProcess.OpenFileLimits
+    /// The process that answers the connections of new runs, once one has needed it.
+    private var watcher: HelperProcess?
 
     /// Creates a launcher.
     ///
@@ -157,6 +159,10 @@ package final class ChildLauncher {
         defer { withExtendedLifetime((directories, shells)) {} }
         plan.allowed_directories = directories.base
         plan.forbidden_programs = shells.base
+        let daemonSockets = CStringArray(Self.daemonSockets(for: spec))
+        defer { withExtendedLifetime(daemonSockets) {} }
+        plan.daemon_sockets = daemonSockets.base
+        plan.watcher = spec.daemonAccess == .allowed ? -1 : try self.watcherSocket()
         let runnerTexts = runner.map { runner in
             (
                 path: CStringArray([runner.path]),
@@ -197,6 +203,39 @@ package final class ChildLauncher {
         return LaunchedChild(
             processID: plan.process, pidfd: OwnedDescriptor(plan.pidfd),
             reportSocket: OwnedDescriptor(plan.report))
+    }
+
+    /// Returns the sockets for which a run is filtered at any price, or not started (G32).
+    ///
+    /// Every user may use the system bus, and an unprivileged guard's filter also disables the setgid
+    /// programs that send mail.
+    private static func daemonSockets(for spec: LaunchSpec) -> [String] {
+        guard spec.daemonAccess != .allowed else { return [] }
+        let paths = DaemonSocket.containerPaths(of: spec.userID)
+        if CurrentProcess.userID == 0 { return paths + DaemonSocket.systemdPaths }
+        return spec.daemonAccess == .refused ? paths : []
+    }
+
+    /// The watcher, unless it has exited and may have been reaped.
+    private var liveWatcher: HelperProcess? {
+        guard case .wouldBlock? = self.watcher?.socket.receive() else { return nil }
+        return self.watcher
+    }
+
+    private func watcherSocket() throws(Failure) -> Int32 {
+        do throws(SystemCallFailure) {
+            let watcher = if let live = self.liveWatcher { live } else { try ConnectionWatcherProcess.start() }
+            self.watcher = watcher
+            return watcher.socket.fileDescriptor
+        } catch {
+            throw .step(.connections, errorNumber: error.errorNumber)
+        }
+    }
+
+    /// Ends the watcher, and with it every run that it serves.
+    func stopWatcher() {
+        self.liveWatcher?.killAndReap()
+        self.watcher = nil
     }
 
     private func plan(

@@ -27,6 +27,7 @@ extension LaunchSpec {
             8, .bool, default: false, get: { $0.mustStayInForeground },
             set: { $0.mustStayInForeground = $1 }),
         .init(10, .addresses, default: [], get: { $0.addresses }, set: { $0.addresses = $1 }),
+        .init(11, .tag, default: .allowed, get: { $0.daemonAccess }, set: { $0.daemonAccess = $1 }),
     ]
 
     /// The highest number of an optional field in this release.

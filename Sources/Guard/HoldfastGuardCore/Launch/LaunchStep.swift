@@ -32,6 +32,8 @@ package struct LaunchStep: RawRepresentable, Hashable, Sendable {
     /// The checks that only root controls the program and the PATH of a process of root (G25).
     package static let programOwner = Self(19)
     package static let pathOwner = Self(20)
+    /// The filter that keeps a run from the sockets of daemons (G32), which no record names.
+    package static let connections = Self(21)
 
     // Returns the step that sets the `ProcessAttribute` with the given number, which is at most
     // 127.
@@ -79,6 +81,7 @@ extension LaunchStep: CustomStringConvertible {
             + "program, its interpreter and their directories)",
         "run as root with a search path in which another user can put programs (remove that directory "
             + "from the variable, or let only root write to it)",
+        "keep it from handing work to a daemon (set 'outside_work: allow' to do without that)",
     ]
 
     package var description: String {

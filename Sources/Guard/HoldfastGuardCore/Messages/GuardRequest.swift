@@ -318,6 +318,7 @@ package struct LaunchSpec: Hashable, Sendable {
     package var mustStayInForeground = false
     /// The IP addresses that the host has while the run is alive (G30).
     package var addresses: [IPPrefix] = []
+    package var daemonAccess = DaemonAccess.allowed
 
     package init(
         name: RunID, epoch: Epoch, executable: String, arguments: [String],
