@@ -41,6 +41,8 @@ package struct HostConfiguration: Equatable, Sendable {
     package var allow: JobRestrictions
     /// The ranges from which jobs may have a floating address.
     package var addressRanges: [IPPrefix] = []
+    /// The kinds of work that this host takes even if they get no cgroup.
+    package var workWithoutCgroups: Set<Work> = []
     package var access: AccessControl
     /// Whether the audit trail includes value writes and sequence numbers.
     package var auditsValues = false
@@ -130,6 +132,12 @@ package struct HostConfiguration: Equatable, Sendable {
             self.root = root
             self.shell = shell
         }
+    }
+
+    /// A word of `allow.without_cgroups`.
+    package enum Work: String, Hashable, Sendable, CaseIterable {
+        case jobs
+        case locks
     }
 
     /// The access control settings for the local users of this host's API.

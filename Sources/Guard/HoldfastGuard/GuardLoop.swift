@@ -467,6 +467,9 @@ final class GuardLoop {
         var report = report
         if case .hello(var hello) = report {
             hello.requiresConsent = self.policies != nil
+            hello.isRootWithoutCgroups =
+                CurrentProcess.userID == 0 && self.strategy.containment != .cgroup
+                && self.setup.options.containment == nil
             report = .hello(hello)
         }
         guard connection.send(report, attached: attached) else {

@@ -65,6 +65,7 @@ extension ClusterCache {
         let hazard =
             JobHazard.find(in: changed, beside: self.jobs(with: jobs, without: dropped)).first
             ?? changed.lazy.compactMap(self.abandonedState).first
+            ?? self.missingCgroups(for: changed)
         return hazard.map(APIFailure.init)
     }
 
@@ -104,6 +105,23 @@ extension ClusterCache {
             problem: "its 'state_directory' '\(name)' is on \(host), and does not move to \(new)",
             remedy: "pin it to \(host); or run 'holdfast stop \(shell: key)', copy the directory, "
                 + "apply the file and start the job")
+    }
+
+    /// Returns the hazard of a job that only hosts without cgroups match (G33).
+    private func missingCgroups(for jobs: [(Key, JobSpec)]) -> JobHazard? {
+        let hosts = self.servers { session, _ in session.isOpen }
+        guard self.isComplete, hosts.contains(where: \.lacksCgroups) else { return nil }
+        for (key, spec) in jobs {
+            guard let why = PlacementOrder.cgroupObstacle(to: spec.placement, among: hosts) else {
+                continue
+            }
+            return JobHazard(
+                key: key, field: .hosts,
+                problem: why + ", so a job could outlive its guard and run twice",
+                remedy: "give the guard a writable cgroup v2, as 'holdfast doctor' explains, or "
+                    + "accept that with 'allow: {without_cgroups: [jobs]}' in the host configuration")
+        }
+        return nil
     }
 
     /// Returns the warnings about the stored jobs whose next change would be refused.

@@ -137,6 +137,14 @@ extension LockService {
             return fail(
                 409, "the guard on this host cannot move the process into a cgroup",
                 "omit --contain, or give the guard a writable cgroup v2", .unavailable)
+        case .childrenNotCovered:
+            return fail(
+                409,
+                "the guard on this host cannot move the process into a cgroup, so its children "
+                    + "could work on after a crash, beside the next holder",
+                "run the work with 'holdfast lock NAME -- COMMAND', give the guard a writable "
+                    + "cgroup v2, or accept that with 'allow: {without_cgroups: [locks]}' in the "
+                    + "host configuration", .configuration)
         case .tooMany:
             return fail(
                 503,

@@ -59,6 +59,7 @@ struct PrerequisiteSurvey: Sendable {
                     for: job.placement.addresses, of: key, on: matching)
             }
             placement.addresses = job.placement.addresses
+            placement.needsCgroups = job.placement.needsCgroups
             let index = indices[placement] ?? needs.count
             if index == needs.count {
                 indices[placement] = index

@@ -446,6 +446,12 @@ final class ClusterService {
                 StatusDocument.warning(containment: "\(containment)")
                     + (status.cgroupFailure ?? "the guard cannot use them; see its log"))
         }
+        let host = self.hostInfo.host
+        if self.node.cache.sessions[host]?.record.candidate(host).lacksCgroups == true {
+            warnings.append(
+                "this host takes no new or changed jobs without cgroups, unless its configuration "
+                    + "has 'allow: {without_cgroups: [jobs]}'")
+        }
         return warnings
     }
 

@@ -105,7 +105,7 @@ struct HostConfigurationParser {
         let user = self.user(&diagnostics)
         let allowTable = YAMLFieldTable(
             self.table["allow"] ?? .mapping([]), of: "allow",
-            known: ["directories", "env", "root", "shell", "addresses"], &diagnostics)
+            known: ["directories", "env", "root", "shell", "addresses", "without_cgroups"], &diagnostics)
         let allow = self.jobRestrictions(allowTable, &diagnostics)
         let access = diagnostics.parseAccess(self.table["access"] ?? .mapping([]))
         let lease = self.lease(&diagnostics)
@@ -137,6 +137,7 @@ struct HostConfigurationParser {
         configuration.advertise = advertise
         configuration.addressRanges =
             allowTable["addresses"].map { self.addressRanges($0, &diagnostics) } ?? []
+        configuration.workWithoutCgroups = Self.work(in: allowTable["without_cgroups"], &diagnostics)
         configuration.user = user
         configuration.api = api
         configuration.store = store
@@ -145,6 +146,16 @@ struct HostConfigurationParser {
         configuration.http = http?.value
         if let user, users == .agentUser { configuration.users = .only([user]) }
         return configuration
+    }
+
+    private static func work(in node: YAMLNode?, _ diagnostics: inout DiagnosticCollector)
+        -> Set<HostConfiguration.Work>
+    {
+        let words = HostConfiguration.Work.allCases.map { ($0.rawValue, $0) }
+        return Set(
+            (node?.asList ?? []).compactMap {
+                diagnostics.parseChoice($0, of: "without_cgroups", among: words)
+            })
     }
 
     private func addressRanges(
@@ -210,7 +221,7 @@ struct HostConfigurationParser {
             if label.value.name == "host" {
                 diagnostics.report(
                     label.position, "the label 'host' is reserved for the name of the host")
-            } else if label.value.name == PlacementOrder.Candidate.failedDiskLabel.name {
+            } else if [PlacementOrder.Candidate.failedDiskLabel, PlacementOrder.Candidate.noCgroupsLabel].contains(where: { $0.name == label.value.name }) {
                 diagnostics.report(
                     label.position, "the label \(quoted(label.value.name)) is reserved")
             } else if AddressOffer.labelNames.contains(label.value.name) {

@@ -13,6 +13,8 @@ extension ClusterCache {
     /// Returns the reason that is given for work that no available host can do.
     package func noHostReason(_ placement: Placement) -> String {
         if let reason = self.holdReason { return reason }
+        let live = self.servers { session, _ in session.isOpen }
+        if let reason = PlacementOrder.cgroupObstacle(to: placement, among: live) { return reason }
         let drained = self.servers {
             $0.isOpen && $1?.isDrained(at: self.health.clusterTime) == true
         }
@@ -104,7 +106,7 @@ extension ClusterCache {
             guard self.hasWaitingTick(key, record, at: now) else { return nil }
             text = "a scheduled run is due, but \(self.noHostReason(job.spec.placement))"
         } else {
-            guard !job.spec.placement.isUnrestricted else { return nil }
+            guard !job.spec.placement.admitsAll(candidates ?? []) else { return nil }
             text = self.noHostReason(job.spec.placement)
         }
         return KeyAlert(.waiting, token: record.token, host: nil, text)

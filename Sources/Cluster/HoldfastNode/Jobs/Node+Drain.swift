@@ -268,9 +268,10 @@ extension Node {
     }
 
     func matchesLocalHost(_ placement: Placement) -> Bool {
-        PlacementOrder.isEligible(
-            PlacementOrder.Candidate(host: self.settings.host, labels: self.settings.labels),
-            placement)
+        !(placement.needsCgroups && self.session.lacksCgroups)
+            && PlacementOrder.isEligible(
+                PlacementOrder.Candidate(host: self.settings.host, labels: self.settings.labels),
+                placement)
     }
 
     // MARK: The last resort

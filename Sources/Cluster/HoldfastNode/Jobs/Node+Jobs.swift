@@ -231,7 +231,7 @@ extension Node {
         guard record.job?.spec.dependencies.isEmpty == true else { return false }
         // C12: of two concurrent claims, the second would skip the backoff that the first has set.
         return record.task == nil && !record.mayBackOffAfterLoss
-            && (placement.isUnrestricted
+            && (placement.admitsAll(self.liveHosts)
                 || self.liveHosts.contains { PlacementOrder.isEligible($0, placement) })
     }
 

@@ -139,6 +139,8 @@ package enum LockRefusal: Hashable, Sendable {
     /// The guard lacks permission to supervise the process, or to move it into a cgroup.
     case notPermitted
     case notContained
+    /// The process got no cgroup, and the host does not accept that (G33).
+    case childrenNotCovered
     case tooMany
     /// The user already holds or waits for the given maximum number of locks on this host (C13).
     case userQuota(Int)

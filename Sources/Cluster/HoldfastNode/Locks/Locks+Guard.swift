@@ -23,7 +23,14 @@ extension Locks {
         case .refused(let nonce, let refusal):
             self.attempts[nonce]?.attachment = .detached(isProven: true)
             return self.refuse(nonce, LockRefusal(refusal), view, &outbox)
-        case .granted(let nonce, let containment): self.didGrant(nonce, containment, &outbox)
+        case .granted(let nonce, let containment):
+            // The move into a cgroup can fail at the grant.
+            if let attempt = self.attempts[nonce], case .granting = attempt.attachment,
+                self.missesChildren(of: attempt.request, containment)
+            {
+                return self.refuse(nonce, .childrenNotCovered, view, &outbox)
+            }
+            self.didGrant(nonce, containment, &outbox)
         case .denied(let nonce, let reason):
             guard case .granting = self.attempts[nonce]?.attachment else { return [] }
             self.attempts[nonce]?.attachment = .waiting
@@ -52,11 +59,22 @@ extension Locks {
         guard !attempt.request.requiresCgroup || containment == .cgroup else {
             return self.refuse(nonce, .notContained, view, &outbox)
         }
+        guard !self.missesChildren(of: attempt.request, containment) else {
+            return self.refuse(nonce, .childrenNotCovered, view, &outbox)
+        }
         let isQueued = attempt.isProposed || view.isRecorded(nonce, attempt)
         guard isQueued, attempt.session == view.session else {
             return self.acquire(nonce, view, &outbox)
         }
         return [.reconcile(attempt.request.key)]
+    }
+
+    /// Returns whether the children of a holder that crashes could work on beside the next holder (G33).
+    ///
+    /// The command of `holdfast lock` leads a process group from its start, and so is covered anyway.
+    private func missesChildren(of request: LockRequest, _ containment: Containment) -> Bool {
+        self.settings.needsCgroupsForLocks && containment != .cgroup
+            && [.processOnly, .treeAfterGrant].contains(request.hold)
     }
 
     private mutating func didGrant(

@@ -55,6 +55,8 @@ struct LocalSession: Sendable {
     var directoryStallStart: ClockReading?
     /// Whether the session has the label of a failed disk (D6).
     var reportsFailedDisk = false
+    /// Whether the latest guard runs as root without cgroups, and strict jobs must avoid it (G33).
+    private(set) var lacksCgroups = false
     /// Whether the services that another host can run are leaving because of a failed disk (D6).
     var isEvacuating = false
     /// Whether the lease is renewed despite a failed disk, for work that no other host can take (D6).
@@ -117,6 +119,7 @@ struct LocalSession: Sendable {
         _ hello: GuardHello, _ configuration: ClusterConfiguration?, _ outbox: inout Outbox
     ) -> [Output] {
         var hello = hello
+        self.lacksCgroups = hello.isRootWithoutCgroups && self.settings.needsCgroupsForJobs
         // M22: this host may have left its cluster while the guard was away.
         if configuration == nil, hello.runs.isEmpty, let session = hello.session {
             outbox.add(.sendToGuard(.retire(epoch: session.epoch)))
@@ -235,8 +238,10 @@ struct LocalSession: Sendable {
     /// The metadata that this host publishes in its session record.
     private var details: SessionHostMetadata {
         var labels = self.settings.labels
-        if self.reportsFailedDisk {
-            let label = PlacementOrder.Candidate.failedDiskLabel
+        let marks =
+            (self.reportsFailedDisk ? [PlacementOrder.Candidate.failedDiskLabel] : [])
+            + (self.lacksCgroups ? [PlacementOrder.Candidate.noCgroupsLabel] : [])
+        for label in marks {
             labels.insert(label, at: labels.firstIndex { $0.name > label.name } ?? labels.endIndex)
         }
         return SessionHostMetadata(

@@ -22,6 +22,13 @@ package enum PlacementOrder {
             !self.labels.isEmpty && self.labels.contains(Self.failedDiskLabel)
         }
 
+        /// The label of a host whose guard runs as root without cgroups, unless it accepts that (G33).
+        package static let noCgroupsLabel = Label(name: "no-cgroups", value: "true")
+
+        package var lacksCgroups: Bool {
+            !self.labels.isEmpty && self.labels.contains(Self.noCgroupsLabel)
+        }
+
         /// The host's zone, which is the same for all hosts without that label.
         package var zone: ByteEqualString {
             ByteEqualString(self.labels.first { $0.name == "zone" }?.value ?? "")
@@ -64,7 +71,7 @@ package enum PlacementOrder {
             lastOutcome?.termination == .lost
             || [.hostShutdown, .fenced].contains(lastOutcome?.cause)
         let lastOutcome = placement.spread != .none && isHostLost ? nil : lastOutcome
-        let isPlain = placement.isUnrestricted && placement.prefer.isEmpty
+        let isPlain = placement.admitsAll(candidates) && placement.prefer.isEmpty
         let hashes = StableHash.Prefix(key.text)
         var ranks: [Rank] = []
         ranks.reserveCapacity(candidates.count)
@@ -139,14 +146,16 @@ package enum PlacementOrder {
             Self.hasLabel(candidate, $0)
                 || $0.name == "host" && placement.requiredHosts.contains(candidate.host.text)
         }
+            && !(placement.needsCgroups && candidate.lacksCgroups)
             && (placement.addresses.isEmpty
                 || AddressOffer(candidate.labels).refusal(of: placement.addresses) == nil)
     }
 
     /// Returns why none of the hosts that are up is eligible for a job, or `nil` if one is.
     package static func obstacle(to placement: Placement, among hosts: [Candidate]) -> String? {
-        guard !placement.isUnrestricted, !hosts.contains(where: { Self.isEligible($0, placement) })
+        guard !placement.admitsAll(hosts), !hosts.contains(where: { Self.isEligible($0, placement) })
         else { return nil }
+        if let reason = Self.cgroupObstacle(to: placement, among: hosts) { return reason }
         let matching = hosts.filter { Self.isEligible($0, Placement(require: placement.require)) }
         guard let first = matching.first,
             let refusal = AddressOffer(first.labels).refusal(of: placement.addresses)
@@ -156,6 +165,18 @@ package enum PlacementOrder {
                 + (labels.isEmpty ? "" : " 'hosts.require' (\(labels))")
         }
         return "no host that is up can have its 'address' (on \(first.host), \(refusal))"
+    }
+
+    /// Returns a reason if some of the hosts match a job, and none of those has the cgroups that it needs.
+    package static func cgroupObstacle(to placement: Placement, among hosts: [Candidate]) -> String? {
+        var lenient = placement
+        lenient.needsCgroups = false
+        let matching = hosts.filter { Self.isEligible($0, lenient) }
+        guard placement.needsCgroups, let first = matching.first, matching.allSatisfy(\.lacksCgroups)
+        else { return nil }
+        return matching.count == 1
+            ? "the only matching host that is up, \(first.host), has no cgroups"
+            : "no matching host that is up has cgroups"
     }
 
     /// Returns whether drained hosts take work, because the others that could do it are down (C9).
@@ -180,6 +201,11 @@ package enum PlacementOrder {
 }
 
 extension Placement {
+    /// Returns whether all of the hosts are eligible, for the price of one look at each.
+    package func admitsAll(_ hosts: [PlacementOrder.Candidate]) -> Bool {
+        self.isUnrestricted && !(self.needsCgroups && hosts.contains(where: \.lacksCgroups))
+    }
+
     /// Returns the name of the template whose instances `key` is kept apart from, if there is one.
     package func spreadTemplate(of key: Key) -> Key? {
         self.spread == .none ? nil : key.template

@@ -12,6 +12,8 @@ enum DevHostConfigGenerator {
         ]
         // Only root can launch jobs as any user.
         if geteuid() == 0 { lines.append("users: any") }
+        // A trial must also work in a container.
+        lines.append("allow: {without_cgroups: [jobs, locks]}")
         lines.append("lease: {term: \(DurationFormat.format(leaseDuration))}")
         if let engine { lines.append("engine: \(engine)") }
         return lines.joined(separator: "\n") + "\n"

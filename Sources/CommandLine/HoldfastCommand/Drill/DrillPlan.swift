@@ -73,10 +73,11 @@ struct DrillPlan {
         for host in hosts where host.state != .removed {
             // The labels of a host that is down may be unknown.
             let isUp = host.state == .up
-            let placement = Placement(
+            var placement = Placement(
                 require: self.spec.placement.require.filter {
                     isUp || !host.labels.isEmpty || $0.name == "host"
                 })
+            placement.needsCgroups = self.spec.placement.needsCgroups
             let candidate = PlacementOrder.Candidate(
                 host: try HostName(host.host), labels: host.labels.map(Label.init))
             guard host.isWitness != true, PlacementOrder.isEligible(candidate, placement) else {

@@ -200,12 +200,15 @@ struct EachCommand: TimeLimitedCommand, Sendable {
 
     /// Returns the names of the hosts that can run the commands.
     func eligibleHosts(_ list: HostList) -> [String] {
-        list.hosts.filter { host in
+        let matching = list.hosts.filter { host in
             host.state == .up && host.isDrained != true && host.isWitness != true
                 && self.require.allSatisfy {
                     ($0.name == "host" ? host.host : host.labels[$0.name]) == $0.value
                 }
-        }.map(\.host)
+        }
+        // If no host has cgroups, the agent explains that.
+        let contained = matching.filter { $0.labels[PlacementOrder.Candidate.noCgroupsLabel.name] == nil }
+        return (contained.isEmpty ? matching : contained).map(\.host)
     }
 
     /// Returns the job that runs a line on a host.

@@ -203,11 +203,16 @@ package struct GuardHello: Hashable, Sendable {
     package var requiresConsent = true
     /// Why the guard does not use cgroups, followed by a semicolon and the remedy.
     package var cgroupFailure: String?
+    /// Whether the guard runs as root, and has no cgroups although nobody chose that (G33).
+    package var isRootWithoutCgroups = false
 
     static let trailingFields: [OptionalFieldCodec<Self>] = [
         .init(
             128, .text(limit: Limits.runMessageBytes), get: { $0.cgroupFailure },
-            set: { $0.cgroupFailure = $1 })
+            set: { $0.cgroupFailure = $1 }),
+        .init(
+            129, .bool, default: false, get: { $0.isRootWithoutCgroups },
+            set: { $0.isRootWithoutCgroups = $1 }),
     ]
 
     package init(
