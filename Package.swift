@@ -199,8 +199,9 @@ let package = Package(
             "Agent/HoldfastSpec",
             [
                 "CCap", "CYAML", "HoldfastAddresses", "HoldfastAPI", "HoldfastCalendar",
-                "HoldfastCore", "HoldfastJSON", "HoldfastRecords", "HoldfastSessions",
-                "HoldfastShell", "HoldfastStoreSettings", "HoldfastSystem", system,
+                "HoldfastCore", "HoldfastJSON", "HoldfastLinux", "HoldfastRecords",
+                "HoldfastSessions", "HoldfastShell", "HoldfastStoreSettings", "HoldfastSystem",
+                system,
             ]),
         systemLibrary("Agent/CYAML", pkgConfig: "yaml-0.1", apt: "libyaml-dev"),
         module(

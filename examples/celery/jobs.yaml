@@ -20,8 +20,8 @@ jobs:
       command: 'REDISCLI_AUTH=$REDIS_PASSWORD redis-cli -p "$PORT" ping | grep PONG'
   beat:
     description: Sends the periodic tasks, and must never run twice
-    command: [celery, --app, shop, beat]
-    state_directory: shop-beat              # For the file celerybeat-schedule
+    command: [celery, --app, shop, beat, --schedule, /var/cache/shop-beat/schedule]
+    cache_directory: shop-beat              # After a move, each interval begins again.
     depends_on: [redis]
   worker:
     description: Runs the tasks

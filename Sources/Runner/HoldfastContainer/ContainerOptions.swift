@@ -12,6 +12,10 @@ struct ContainerOptions {
     var awaitsNotification = false
     /// The TCP ports on which the container must listen before it is ready.
     var awaitedPorts: [UInt16] = []
+    /// Whether each VOLUME of the image must be one of `settledVolumes`.
+    var checksVolumes = false
+    /// The paths in the container that have a mount, or whose contents are disposable.
+    var settledVolumes: [String] = []
     /// The options for `podman run` that the job's definition determines.
     var podmanOptions: [String] = []
     var image = ""
@@ -31,6 +35,8 @@ struct ContainerOptions {
             case "--pass-notifications": self.passesNotifications = true
             case "--await-notification": self.awaitsNotification = true
             case "--await-port": self.awaitedPorts += UInt16(value).map { [$0] } ?? []
+            case "--check-volumes": self.checksVolumes = true
+            case "--settled-volume": self.settledVolumes.append(value)
             case "--volume", "--publish", "--env", "--user", "--workdir", "--entrypoint", "--init":
                 self.podmanOptions.append(word)
             default: throw ContainerError("unknown option '\(word)'")

@@ -66,7 +66,27 @@ package struct ContainerProgram {
         ContainerRegistration.forEachAbandoned(home: self.options.home) {
             if self.podman.remove($0.name) { $0.remove() }
         }
-        return try self.pullIfMissing()
+        var volumes = try self.podman.volumes(of: self.options.image)
+        if volumes == nil {
+            if let signal = try self.pullIfMissing() { return signal }
+            volumes = try self.podman.volumes(of: self.options.image)
+        }
+        guard let volumes else { throw ContainerError("Podman failed: \(self.podman.lastError)") }
+        if self.options.checksVolumes { try self.requireSettled(volumes) }
+        return nil
+    }
+
+    /// Throws if the end of the run would delete a volume whose contents nobody has given up.
+    ///
+    /// A mount of a parent directory does not help, because Podman puts the volume on top of it.
+    private func requireSettled(_ volumes: [String]) throws(ContainerError) {
+        let settled = self.options.settledVolumes.map { $0.split(separator: "/") }
+        for volume in volumes where !settled.contains(volume.split(separator: "/")) {
+            let path = "/" + volume.split(separator: "/").joined(separator: "/")
+            throw ContainerError(
+                "every restart would delete the image's VOLUME \(path); mount it with "
+                    + "'container.volumes', or list it in 'container.disposable'")
+        }
     }
 
     private func run() throws(ContainerError) -> Int32 {

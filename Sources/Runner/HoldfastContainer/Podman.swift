@@ -76,6 +76,14 @@ struct Podman {
         return numbers
     }
 
+    /// Returns the paths that an image declares as a VOLUME, or `nil` if the image cannot be read.
+    func volumes(of image: String) throws(ContainerError) -> [String]? {
+        let file = self.directory + "/volumes"
+        let format = "--format={{range $path, $_ := .Config.Volumes}}{{println $path}}{{end}}"
+        let process = try self.start(["image", "inspect", format, "--", image], outputFile: file)
+        return Processes.wait(for: process) == 0 ? Files.lines(file).map { String($0) } : nil
+    }
+
     /// The file that holds the error output of the last command that was not attached.
     private var errorFile: String { self.directory + "/errors" }
 
@@ -88,10 +96,10 @@ struct Podman {
     /// Starts a Podman command, and returns its process ID.
     ///
     /// An attached command writes to the job's log.
-    func start(_ arguments: [String], isAttached: Bool = false) throws(ContainerError) -> pid_t {
+    func start(_ arguments: [String], isAttached: Bool = false, outputFile: String? = nil) throws(ContainerError) -> pid_t {
         try Processes.start(
             ["podman", "--log-level=error", "--runroot=\(self.directory)/containers"] + arguments,
-            environment: self.environment, errorFile: isAttached ? nil : self.errorFile)
+            environment: self.environment, errorFile: isAttached ? nil : self.errorFile, outputFile: outputFile)
     }
 
     /// Runs a Podman command, and returns its exit status.

@@ -133,8 +133,16 @@ extension DeploymentService {
             else { continue }
             asked.append((key, spec, old))
         }
-        guard !asked.isEmpty, let hosts else { return completion(nil) }
-        hosts.check(asked.map { ($0.key, $0.spec) }, within: Self.surveyTimeout) { survey in
+        let stateful = cache.underPresentRules(
+            jobs.filter { $1.hasMovableState && cache.isNewOrChanged($0, $1) })
+        guard !asked.isEmpty || !stateful.isEmpty, let hosts else { return completion(nil) }
+        hosts.check(asked.map { ($0.key, $0.spec) } + stateful, within: Self.surveyTimeout) { survey in
+            for (key, spec) in stateful {
+                let needs = spec.plan[.state].map(Prerequisite.networkState)
+                guard let problem = survey.commonProblem(with: needs, of: spec) else { continue }
+                let host = cache.lastHost(of: key)?.text
+                return completion(APIFailure(JobHazard.localState(of: key, problem, host: host)))
+            }
             for (key, spec, old) in asked {
                 guard
                     let problem = survey.commonProblem(

@@ -25,6 +25,10 @@ extension JobSpec {
         }
         var options = ["--account=\(account.name)", "--home=\(account.home)"]
         options += container.volumes.map { "--volume=\($0.text)" }
+        if self.isStrict {
+            let settled = container.volumes.map(\.destination) + container.disposable
+            options += ["--check-volumes"] + settled.map { "--settled-volume=\($0)" }
+        }
         options += container.entrypoint.map { ["--entrypoint=\($0)"] } ?? []
         options += container.user.map { ["--user=\($0)"] } ?? []
         options += container.directory.map { ["--workdir=\($0)"] } ?? []

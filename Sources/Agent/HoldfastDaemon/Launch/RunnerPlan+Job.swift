@@ -48,6 +48,7 @@ extension RunnerPlan {
         self.stopGrace = spec.stop.grace
         self.successCodes = spec.successCodes
         self.startsInStateDirectory = spec.directory == nil
+        self.needsNetworkState = spec.isStrict && spec.hasMovableState
         self.userName = account.name
         self.userRuntimeDirectory = Self.path(in: "XDG_RUNTIME_DIR") ?? ""
         self.userStateDirectory =

@@ -70,7 +70,7 @@ struct PrerequisiteInspector: Sendable {
         case .controller(let name):
             return self.controllers?.contains(name) == false
                 ? Problem(text: "the cgroup v2 controller '\(name)' is not available") : nil
-        case .user, .group, .scriptProgram, .file: return nil
+        case .user, .group, .scriptProgram, .file, .networkState: return nil
         }
     }
 

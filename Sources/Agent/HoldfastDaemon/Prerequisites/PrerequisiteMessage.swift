@@ -90,6 +90,7 @@ extension ByteWriter {
             case .scriptProgram(let path): (7, path, nil, nil)
             case .file(let path): (8, path, nil, nil)
             case .controller(let name): (9, name, nil, nil)
+            case .networkState(let name): (10, name, nil, nil)
             }
         self.write(fields.tag)
         for text in [fields.1, fields.2, fields.3] { self.write(text) { $0.write($1) } }
@@ -113,6 +114,7 @@ extension ByteReader {
         case (7, let path?): return .scriptProgram(path)
         case (8, let path?): return .file(path)
         case (9, let name?): return .controller(name)
+        case (10, let name?): return .networkState(name)
         default: throw .unknown
         }
     }

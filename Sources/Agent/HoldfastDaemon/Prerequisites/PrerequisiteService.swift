@@ -153,10 +153,17 @@ final class PrerequisiteService {
             round.lastAnswer = .now()
             round.pendingHosts = Set(round.survey.questions.keys)
             for (host, questions) in round.survey.questions {
-                self.ask(host, questions[...], in: round)
+                self.ask(host, self.questions(questions, knownTo: host)[...], in: round)
             }
             self.finishIfDone(round)
         }
+    }
+
+    /// Leaves out the question for which an rc3 host would drop the whole query.
+    private func questions(_ questions: [Prerequisite], knownTo host: HostName) -> [Prerequisite] {
+        let release = self.node.cache.sessions[host]?.record.release ?? ""
+        guard host != self.node.host, !Version.isAtLeast(release, "1.0.0-rc4") else { return questions }
+        return questions.filter { if case .networkState = $0 { false } else { true } }
     }
 
     private func ask(

@@ -4,7 +4,7 @@ internal import HoldfastRecords
 /// The codec for `container`.
 extension JobFieldCodec {
     private static let containerSubfields = [
-        "image", "command", "entrypoint", "user", "directory", "volumes", "ports", "init",
+        "image", "command", "entrypoint", "user", "directory", "volumes", "disposable", "ports", "init",
     ]
     private static let rejectedContainerSubfields: [String: YAMLFieldRejection] = [
         "args": .synonymFor("command"), "cmd": .synonymFor("command"),
@@ -34,7 +34,7 @@ extension JobFieldCodec {
                     .string(container.image), list(container.command),
                     container.entrypoint.map { .string($0) }, container.user.map { .string($0) },
                     container.directory.map { .string($0) }, list(container.volumes.map(\.text)),
-                    list(container.ports.map(\.text)),
+                    list(container.disposable), list(container.ports.map(\.text)),
                     includeDefaults || !container.hasInit ? .plain("\(container.hasInit)") : nil,
                 ]
                 return .mapping(
@@ -93,6 +93,14 @@ extension JobFieldCodec {
                     text.position, "two volumes are mounted at \(quoted(volume.destination))")
             }
             container.volumes.append(volume)
+        }
+        for path in strings("disposable") {
+            if !path.value.hasPrefix("/") || hasControlCharacters(path.value) {
+                diagnostics.report(
+                    path.position,
+                    "\(quoted(path.value)) is not the absolute path of a VOLUME, such as /data")
+            }
+            container.disposable.append(path.value)
         }
         for text in strings("ports") {
             guard let port = diagnostics.parsePublishedPort(text) else { continue }

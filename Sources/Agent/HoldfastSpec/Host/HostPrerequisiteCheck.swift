@@ -1,5 +1,6 @@
 internal import Glibc
 internal import HoldfastCore
+internal import HoldfastLinux
 internal import HoldfastRecords
 internal import HoldfastSystem
 internal import SystemPackage
@@ -18,12 +19,17 @@ package enum HostPrerequisiteCheck {
         var problems: [Prerequisite: String?] = [:]
         for job in file.jobs {
             diagnostics.file = job.file
-            for use in job.spec.prerequisites {
+            for use in job.spec.admitted(over: nil).prerequisites {
                 let problem =
                     problems[use.prerequisite]
                     ?? Self.problem(with: use.prerequisite, location: " on this host")
                 problems[use.prerequisite] = .some(problem)
-                if let problem { diagnostics.report(job.sourcePosition(of: use.field), problem) }
+                guard var problem else { continue }
+                if case .networkState = use.prerequisite {
+                    let hazard = JobHazard.localState(of: job.key, problem, host: nil)
+                    problem = "\(hazard.problem); \(hazard.remedy)"
+                }
+                diagnostics.report(job.sourcePosition(of: use.field), problem)
             }
         }
         return diagnostics.sortedErrors()
@@ -73,8 +79,24 @@ package enum HostPrerequisiteCheck {
             return Self.problem(
                 with: .program(path, searchPath: nil, directory: nil), location: location,
                 isVisible: isVisible)
+        case .networkState(let name):
+            let isLocal = Self.stateParents.allSatisfy {
+                isVisible("\($0)/\(name)") && MountTable.isOnNetwork("\($0)/\(name)") == false
+            }
+            return describe("the 'state_directory'", name, isLocal ? "is on a local disk" + location : nil)
         case .account, .variable, .controller: return nil
         }
+    }
+
+    /// The directories below which a launch may put a state directory, depending on the job's rights.
+    private static var stateParents: [String] {
+        let system = RunPlan.Directory.Kind.state.names.parent
+        let user =
+            getenv("XDG_STATE_HOME").map { String(cString: $0) }
+            ?? getenv("HOME").map { String(cString: $0) + "/.local/state" }
+        // Only a guard that is not root uses the last one, and its agent has a home.
+        return [system, system + "/" + RunPlan.confinedDirectoryName]
+            + [user].compactMap(\.self).filter { MountTable.isOnNetwork($0) == true }
     }
 
     private static func isAbsence(_ number: Int32) -> Bool { number == ENOENT || number == ENOTDIR }

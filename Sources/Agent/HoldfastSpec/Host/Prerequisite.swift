@@ -17,6 +17,8 @@ package enum Prerequisite: Hashable, Sendable {
     case file(String)
     /// A cgroup v2 controller, such as `memory`.
     case controller(String)
+    /// A network file system for the state directory with this name.
+    case networkState(String)
 
     /// A prerequisite, and the field of the job that asks for it.
     package struct Use: Hashable, Sendable {
@@ -49,6 +51,9 @@ extension JobSpec {
         for variable in self.environment where self.container == nil {
             let isChecked = ["PATH", "SHELL"].contains(variable.name)
             add(.variable("\(variable.name)=\(isChecked ? variable.value : "")"), .env)
+        }
+        if self.isStrict, self.hasMovableState {
+            for name in plan[.state] { add(.networkState(name), .stateDirectory) }
         }
         if plan.limits.memoryBytes != nil { add(.controller("memory"), .limits) }
         if plan.limits.milliCPUs != nil { add(.controller("cpu"), .limits) }

@@ -227,6 +227,7 @@ extension JobSpec {
             (work.container, work.plan.environmentFiles) = (
                 spec.container, spec.plan.environmentFiles
             )
+            work.container?.disposable = []
             return work
         }
         return work(self) == work(other)

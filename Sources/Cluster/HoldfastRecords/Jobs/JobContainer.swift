@@ -65,6 +65,8 @@ package struct JobContainer: Hashable, Sendable {
     /// The working directory in the container, or `nil` for the image's default.
     @ByteEqual package var directory: String?
     package var volumes: [Volume] = []
+    /// The volumes of the image whose contents may be deleted at the end of each run.
+    @ByteEqual package var disposable: [String] = []
     /// The published ports.
     ///
     /// A container without any uses the host's network.
@@ -86,6 +88,7 @@ extension ByteCodec<JobContainer> {
             .init(6, \.volumes, .list(of: .volume, limit: JobContainer.listLimit), default: []),
             .init(7, \.ports, .list(of: .published, limit: JobContainer.listLimit), default: []),
             .init(8, \.hasInit, .bool, default: true),
+            .init(9, \.disposable, .list(of: .text(), limit: JobContainer.listLimit), default: []),
         ], of: JobContainer(image: ""))
 }
 

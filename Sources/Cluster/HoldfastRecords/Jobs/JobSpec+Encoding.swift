@@ -26,6 +26,9 @@ extension JobSpec {
     /// A setting that earlier releases do not know, with the first release that does.
     package var newestSetting: (name: String, release: String)? {
         guard self.placement.companion == .automatic else { return ("'hosts.with'", "1.0.0-rc4") }
+        guard self.container?.disposable.isEmpty != false else {
+            return ("'container.disposable'", "1.0.0-rc4")
+        }
         let settings = [
             ("an explicit 'overlap: skip'", self.schedule?.acceptsSkips == true),
             ("an explicit 'missed: none'", self.schedule?.acceptsMisses == true),

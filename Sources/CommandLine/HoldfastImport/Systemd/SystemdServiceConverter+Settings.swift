@@ -184,10 +184,12 @@ extension SystemdServiceConverter {
             }
         }
         guard let state = self.job.fields["state_directory"] else { return }
+        let machine = self.context.host.hostName.prefix { $0 != "." }
+        self.job.set("hosts.require.host", String(machine), state.line, remark: "this machine")
         self.job.warn(
             state.line,
-            "The directory's contents do not move with the job. Use shared storage, or pin the "
-                + "job with 'hosts.require'.")
+            "The job is pinned to this machine, which has its state, and does not fail over. Check "
+                + "the name with 'holdfast hosts'. With a network file system, remove 'hosts'.")
         if self.job.fields["directory"] == nil {
             self.job.set("directory", "/", state.line, remark: "systemd's default")
         }

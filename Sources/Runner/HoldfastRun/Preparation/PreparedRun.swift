@@ -86,6 +86,13 @@ struct PreparedRun {
                 paths.append(try ManagedDirectory(directory, self.plan, self.identity).prepare())
             }
             guard let first = paths.first else { continue }
+            if kind == .state, self.plan.needsNetworkState,
+                let local = paths.first(where: { MountTable.isOnNetwork($0) != true })
+            {
+                throw RunStepFailure(
+                    "the state_directory \(local) is on a local disk; pin the job to one host, mount "
+                        + "a network file system there, or use 'cache_directory'")
+            }
             self.environment.runnerEntries.append(
                 kind.names.variable + "=" + paths.joined(separator: ":"))
             if kind == .state, self.plan.startsInStateDirectory { self.directory = first }

@@ -59,6 +59,8 @@ package struct RunnerPlan: Hashable, Sendable {
     package var userRuntimeDirectory = ""
     /// The directory that replaces /var/lib if the runner is not root, or "" if there is none.
     package var userStateDirectory = ""
+    /// Whether the state directories must be on a network file system, because the job can move.
+    package var needsNetworkState = false
 
     /// Creates the plan of a service without a listener.
     ///
@@ -99,6 +101,12 @@ package struct RunnerPlan: Hashable, Sendable {
 }
 
 extension RunnerPlan {
+    private static let trailingFields: [OptionalFieldCodec<RunnerPlan>] = [
+        .init(
+            1, .bool, default: false, get: { $0.needsNetworkState },
+            set: { $0.needsNetworkState = $1 })
+    ]
+
     package var bytes: [UInt8] {
         var writer = ByteWriter()
         ByteCodec.plan.write(&writer, self.job)
@@ -132,6 +140,7 @@ extension RunnerPlan {
         writer.write(self.userName)
         writer.write(self.userRuntimeDirectory)
         writer.write(self.userStateDirectory)
+        writer.write(trailing: Self.trailingFields, of: self)
         return writer.bytes
     }
 
@@ -170,6 +179,8 @@ extension RunnerPlan {
         self.userName = try reader.text(limit: Limits.textBytes)
         self.userRuntimeDirectory = try reader.text(limit: Limits.textBytes)
         self.userStateDirectory = try reader.text(limit: Limits.textBytes)
+        // Few plans have such a field, and the table would slow down the start of every runner.
+        if reader.remaining > 0 { self = try reader.read(trailing: Self.trailingFields, into: self) }
         try reader.finishWithUnknownFields()
         guard self.hasSafePaths else { throw .badText }
     }
