@@ -136,6 +136,11 @@ extension DeploymentService {
         } else if record.job?.isTransient == true {
             job.notes.append("the file takes over this job from 'holdfast run'")
         }
+        if let old, old.effectiveFreezeLimit == nil, spec.freezeLimit == nil, spec.hasOwnProcess,
+            spec.onQuorumLoss == .freeze, !old.isStrict, let limit = spec.effectiveFreezeLimit
+        {
+            job.notes.append("'freeze_limit' now defaults to \(DurationFormat.format(limit))")
+        }
         if let old, record.isComplete, spec.isOneTime, !old.hasSameWork(as: spec) {
             job.notes.append("its work changes, so it runs again")
         }

@@ -97,7 +97,7 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
         case .restart: .restart
         case .stop: .stop
         case .onQuorumLoss: .choice(self, \.onQuorumLoss, by: \.keyword)
-        case .freezeLimit: .timeLimit(self, \.freezeLimit)
+        case .freezeLimit: .freezeLimit
         case .leftovers: .leftovers
         case .outsideWork: .outsideWork
         case .logs: .logs

@@ -64,19 +64,21 @@ extension JobFieldCodec {
             })
     }
 
-    /// Returns the codec for a field whose value is a duration or `never`.
+    /// The codec for `freeze_limit`, whose value is a duration or `never`.
     ///
-    /// A job can use `never` to override an inherited limit.
-    static func timeLimit(_ field: JobField, _ path: WritableKeyPath<JobSpec, Duration?>) -> Self {
+    /// The default depends on the release that has stored the job, and is never written.
+    static var freezeLimit: Self {
         Self(
             read: { node, job, diagnostics in
-                guard let text = diagnostics.parseString(node, of: field.rawValue),
-                    text.value != "never"
-                else { return }
-                job.spec[keyPath: path] = diagnostics.parseDuration(
-                    text, of: field.rawValue, in: .milliseconds(1)...Limits.jobDuration)
+                guard let text = diagnostics.parseString(node, of: "freeze_limit") else { return }
+                guard text.value != "never" else { return job.spec.freezesWithoutLimit = true }
+                job.spec.freezeLimit = diagnostics.parseDuration(
+                    text, of: "freeze_limit", in: .milliseconds(1)...Limits.jobDuration)
             },
-            write: { spec, _ in spec[keyPath: path].map { .plain(DurationFormat.format($0)) } })
+            write: { spec, _ in
+                spec.freezeLimit.map { .plain(DurationFormat.format($0)) }
+                    ?? (spec.freezesWithoutLimit ? .plain("never") : nil)
+            })
     }
 
     /// The codec for `leftovers`.

@@ -65,9 +65,9 @@ struct DrillPlan {
     init(_ document: KeyDocument, hosts: [HostDocument], freezeTime: Duration) throws {
         self.key = document.key
         self.job = document.job ?? JobDocument(fields: .null)
-        self.spec = try self.job.storedSpec(of: Key(document.key))
+        self.spec = try self.job.storedSpec(of: Key(document.key), in: document)
         self.origin = document.host ?? ""
-        let time = min(freezeTime, (self.spec.freezeLimit ?? freezeTime * 2) / 2)
+        let time = min(freezeTime, (self.spec.effectiveFreezeLimit ?? freezeTime * 2) / 2)
         self.freezeTime = self.spec.onQuorumLoss == .freeze && time >= .seconds(0.5) ? time : nil
         self.transitionTime = self.spec.stop.grace + .seconds(document.readyTimeoutSeconds ?? 0)
         for host in hosts where host.state != .removed {
@@ -150,7 +150,7 @@ struct DrillPlan {
     }
 
     private var freezeLimitText: String? {
-        self.spec.freezeLimit.map {
+        self.spec.effectiveFreezeLimit.map {
             "a loss of quorum kills the job once it has been frozen for "
                 + "\(DurationFormat.format($0)) (freeze_limit)"
         }
