@@ -96,10 +96,13 @@ struct Podman {
     /// Starts a Podman command, and returns its process ID.
     ///
     /// An attached command writes to the job's log.
-    func start(_ arguments: [String], isAttached: Bool = false, outputFile: String? = nil) throws(ContainerError) -> pid_t {
+    func start(_ arguments: [String], isAttached: Bool = false, outputFile: String = "/dev/null")
+        throws(ContainerError) -> pid_t
+    {
         try Processes.start(
             ["podman", "--log-level=error", "--runroot=\(self.directory)/containers"] + arguments,
-            environment: self.environment, errorFile: isAttached ? nil : self.errorFile, outputFile: outputFile)
+            environment: self.environment, errorFile: isAttached ? nil : self.errorFile,
+            outputFile: outputFile)
     }
 
     /// Runs a Podman command, and returns its exit status.

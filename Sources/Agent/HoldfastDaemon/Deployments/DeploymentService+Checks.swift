@@ -136,7 +136,8 @@ extension DeploymentService {
         let stateful = cache.underPresentRules(
             jobs.filter { $1.hasMovableState && cache.isNewOrChanged($0, $1) })
         guard !asked.isEmpty || !stateful.isEmpty, let hosts else { return completion(nil) }
-        hosts.check(asked.map { ($0.key, $0.spec) } + stateful, within: Self.surveyTimeout) { survey in
+        hosts.check(asked.map { ($0.key, $0.spec) } + stateful, within: Self.surveyTimeout) {
+            survey in
             for (key, spec) in stateful {
                 let needs = spec.plan[.state].map(Prerequisite.networkState)
                 guard let problem = survey.commonProblem(with: needs, of: spec) else { continue }

@@ -31,7 +31,8 @@ extension ClusterCache {
     }
 
     private func sparedInstances(of pool: Key) -> [(Key, JobSpec)] {
-        let instances = (self.index.pools[pool]?.all ?? []).lazy.compactMap { key -> (Key, JobSpec)? in
+        let instances = (self.index.pools[pool]?.all ?? []).lazy.compactMap {
+            key -> (Key, JobSpec)? in
             guard let job = self.keys[key]?.record.job, !job.isTransient, !job.spec.isStrict else {
                 return nil
             }
@@ -119,7 +120,8 @@ extension ClusterCache {
                 key: key, field: .hosts,
                 problem: why + ", so a job could outlive its guard and run twice",
                 remedy: "give the guard a writable cgroup v2, as 'holdfast doctor' explains, or "
-                    + "accept that with 'allow: {without_cgroups: [jobs]}' in the host configuration")
+                    + "accept that with 'allow: {without_cgroups: [jobs]}' in the host configuration"
+            )
         }
         return nil
     }
@@ -144,7 +146,8 @@ extension ClusterCache {
             let names = jobs.map(\.1).sorted().prefix(Self.listedHazardCount).map(\.text)
             let more = jobs.count > names.count ? " and \(jobs.count - names.count) more" : ""
             return "the next change of these jobs will be refused because of \(reason): "
-                + names.joined(separator: ", ") + more + ". 'holdfast check FILE' says what to write"
+                + names.joined(separator: ", ") + more
+                + ". 'holdfast check FILE' says what to write"
         }.sorted()
     }
 }

@@ -162,7 +162,9 @@ final class PrerequisiteService {
     /// Leaves out the question for which an rc3 host would drop the whole query.
     private func questions(_ questions: [Prerequisite], knownTo host: HostName) -> [Prerequisite] {
         let release = self.node.cache.sessions[host]?.record.release ?? ""
-        guard host != self.node.host, !Version.isAtLeast(release, "1.0.0-rc4") else { return questions }
+        guard host != self.node.host, !Version.isAtLeast(release, "1.0.0-rc4") else {
+            return questions
+        }
         return questions.filter { if case .networkState = $0 { false } else { true } }
     }
 

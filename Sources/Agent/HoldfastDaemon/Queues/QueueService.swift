@@ -4,8 +4,8 @@ import HoldfastCore
 import HoldfastNode
 import HoldfastRecords
 import HoldfastServer
-import HoldfastSpec
 import HoldfastShell
+import HoldfastSpec
 
 /// Serves the API requests for queues and their tasks.
 ///
@@ -191,7 +191,10 @@ final class QueueService {
                     task.dependencies = dependencies
                     self.ensureQueue(
                         queue, creatingAs: creates ? role : nil, auditor,
-                        { completion(.failure($0.exitStatus == .unknownKey ? newQueueFailure ?? $0 : $0)) }
+                        {
+                            completion(
+                                .failure($0.exitStatus == .unknownKey ? newQueueFailure ?? $0 : $0))
+                        }
                     ) { spec, isNew in
                         if let failure = scope.mismatch(of: task, with: spec, queue) {
                             return completion(.failure(failure))

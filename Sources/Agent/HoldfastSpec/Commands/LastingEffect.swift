@@ -10,7 +10,8 @@ enum LastingEffect {
         let invoked = InvokedCommand.all(in: command)
         if invoked.contains(where: Self.addsAddress) {
             self = .address
-        } else if invoked.contains(where: { $0.name == "mount" && !Self.operands(of: $0).isEmpty }) {
+        } else if invoked.contains(where: { $0.name == "mount" && !Self.operands(of: $0).isEmpty })
+        {
             self = .mount
         } else {
             return nil

@@ -4,7 +4,8 @@ internal import HoldfastRecords
 /// The codec for `container`.
 extension JobFieldCodec {
     private static let containerSubfields = [
-        "image", "command", "entrypoint", "user", "directory", "volumes", "disposable", "ports", "init",
+        "image", "command", "entrypoint", "user", "directory", "volumes", "disposable", "ports",
+        "init",
     ]
     private static let rejectedContainerSubfields: [String: YAMLFieldRejection] = [
         "args": .synonymFor("command"), "cmd": .synonymFor("command"),

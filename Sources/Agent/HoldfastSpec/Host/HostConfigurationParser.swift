@@ -105,7 +105,8 @@ struct HostConfigurationParser {
         let user = self.user(&diagnostics)
         let allowTable = YAMLFieldTable(
             self.table["allow"] ?? .mapping([]), of: "allow",
-            known: ["directories", "env", "root", "shell", "addresses", "without_cgroups"], &diagnostics)
+            known: ["directories", "env", "root", "shell", "addresses", "without_cgroups"],
+            &diagnostics)
         let allow = self.jobRestrictions(allowTable, &diagnostics)
         let access = diagnostics.parseAccess(self.table["access"] ?? .mapping([]))
         let lease = self.lease(&diagnostics)
@@ -137,7 +138,8 @@ struct HostConfigurationParser {
         configuration.advertise = advertise
         configuration.addressRanges =
             allowTable["addresses"].map { self.addressRanges($0, &diagnostics) } ?? []
-        configuration.workWithoutCgroups = Self.work(in: allowTable["without_cgroups"], &diagnostics)
+        configuration.workWithoutCgroups = Self.work(
+            in: allowTable["without_cgroups"], &diagnostics)
         configuration.user = user
         configuration.api = api
         configuration.store = store
@@ -221,7 +223,9 @@ struct HostConfigurationParser {
             if label.value.name == "host" {
                 diagnostics.report(
                     label.position, "the label 'host' is reserved for the name of the host")
-            } else if [PlacementOrder.Candidate.failedDiskLabel, PlacementOrder.Candidate.noCgroupsLabel].contains(where: { $0.name == label.value.name }) {
+            } else if [
+                PlacementOrder.Candidate.failedDiskLabel, PlacementOrder.Candidate.noCgroupsLabel,
+            ].contains(where: { $0.name == label.value.name }) {
                 diagnostics.report(
                     label.position, "the label \(quoted(label.value.name)) is reserved")
             } else if AddressOffer.labelNames.contains(label.value.name) {

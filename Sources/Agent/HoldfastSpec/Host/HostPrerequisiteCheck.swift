@@ -83,7 +83,8 @@ package enum HostPrerequisiteCheck {
             let isLocal = Self.stateParents.allSatisfy {
                 isVisible("\($0)/\(name)") && MountTable.isOnNetwork("\($0)/\(name)") == false
             }
-            return describe("the 'state_directory'", name, isLocal ? "is on a local disk" + location : nil)
+            return describe(
+                "the 'state_directory'", name, isLocal ? "is on a local disk" + location : nil)
         case .account, .variable, .controller: return nil
         }
     }

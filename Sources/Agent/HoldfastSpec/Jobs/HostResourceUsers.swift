@@ -39,12 +39,15 @@ struct HostResourceUsers {
         func rival(for resource: Resource) -> Key? {
             self.users[resource]?.first {
                 $0.key != key
-                    && (hosts.isEmpty || $0.hosts.isEmpty || $0.hosts.contains(where: hosts.contains))
+                    && (hosts.isEmpty || $0.hosts.isEmpty
+                        || $0.hosts.contains(where: hosts.contains))
             }?.key
         }
         for name in spec.plan[.runtime] {
             let overlapping =
-                ([name] + Self.parents(of: name)).map(Resource.directory) + [.parentOfDirectory(name)]
+                ([name] + Self.parents(of: name)).map(Resource.directory) + [
+                    .parentOfDirectory(name)
+                ]
             guard let other = overlapping.lazy.compactMap(rival).first else { continue }
             let isSibling = key.template != nil && key.template == other.template
             return JobHazard(

@@ -11,6 +11,10 @@ package struct JobHazard: Hashable, Sendable {
     package var problem: String
     package var remedy: String
 
+    package init(key: Key, field: JobField, problem: String, remedy: String) {
+        (self.key, self.field, self.problem, self.remedy) = (key, field, problem, remedy)
+    }
+
     /// Returns the first hazard of each job that has one.
     ///
     /// - Parameters:

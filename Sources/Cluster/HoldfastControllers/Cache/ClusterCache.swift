@@ -285,7 +285,7 @@ package struct ClusterCache: Sendable {
     }
 
     /// Returns the members that run jobs and whose records satisfy a condition.
-    func servers(where isIncluded: (SessionRecord, HostRecord?) -> Bool) -> [PlacementOrder
+    package func servers(where isIncluded: (SessionRecord, HostRecord?) -> Bool) -> [PlacementOrder
         .Candidate]
     {
         self.hosts.compactMap { host in

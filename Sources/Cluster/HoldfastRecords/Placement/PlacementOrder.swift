@@ -153,7 +153,8 @@ package enum PlacementOrder {
 
     /// Returns why none of the hosts that are up is eligible for a job, or `nil` if one is.
     package static func obstacle(to placement: Placement, among hosts: [Candidate]) -> String? {
-        guard !placement.admitsAll(hosts), !hosts.contains(where: { Self.isEligible($0, placement) })
+        guard !placement.admitsAll(hosts),
+            !hosts.contains(where: { Self.isEligible($0, placement) })
         else { return nil }
         if let reason = Self.cgroupObstacle(to: placement, among: hosts) { return reason }
         let matching = hosts.filter { Self.isEligible($0, Placement(require: placement.require)) }
@@ -168,11 +169,13 @@ package enum PlacementOrder {
     }
 
     /// Returns a reason if some of the hosts match a job, and none of those has the cgroups that it needs.
-    package static func cgroupObstacle(to placement: Placement, among hosts: [Candidate]) -> String? {
+    package static func cgroupObstacle(to placement: Placement, among hosts: [Candidate]) -> String?
+    {
         var lenient = placement
         lenient.needsCgroups = false
         let matching = hosts.filter { Self.isEligible($0, lenient) }
-        guard placement.needsCgroups, let first = matching.first, matching.allSatisfy(\.lacksCgroups)
+        guard placement.needsCgroups, let first = matching.first,
+            matching.allSatisfy(\.lacksCgroups)
         else { return nil }
         return matching.count == 1
             ? "the only matching host that is up, \(first.host), has no cgroups"

@@ -112,7 +112,9 @@ struct CheckCommand: ParsableCommand {
         for problem in hostProblems {
             Output.error(self.local ? "\(problem)" : "\(problem) (note; an error with --local)")
         }
-        if !hazards.isEmpty || self.local && !hostProblems.isEmpty || report?.missing.isEmpty == false {
+        if !hazards.isEmpty || self.local && !hostProblems.isEmpty
+            || report?.missing.isEmpty == false
+        {
             throw ExitCode(ExitStatusCode.negative.rawValue)
         }
         let count = jobs.jobs.count

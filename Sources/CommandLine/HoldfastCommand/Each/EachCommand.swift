@@ -3,8 +3,8 @@ internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastRecords
-internal import HoldfastSpec
 internal import HoldfastShell
+internal import HoldfastSpec
 
 /// `holdfast each`: runs a command for each line of standard input, in parallel across the hosts.
 struct EachCommand: TimeLimitedCommand, Sendable {
@@ -207,7 +207,9 @@ struct EachCommand: TimeLimitedCommand, Sendable {
                 }
         }
         // If no host has cgroups, the agent explains that.
-        let contained = matching.filter { $0.labels[PlacementOrder.Candidate.noCgroupsLabel.name] == nil }
+        let contained = matching.filter {
+            $0.labels[PlacementOrder.Candidate.noCgroupsLabel.name] == nil
+        }
         return (contained.isEmpty ? matching : contained).map(\.host)
     }
 

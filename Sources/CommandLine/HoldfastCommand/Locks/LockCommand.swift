@@ -5,8 +5,8 @@ internal import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastFastPath
 internal import HoldfastRecords
-internal import SystemPackage
 internal import HoldfastShell
+internal import SystemPackage
 
 /// `holdfast lock`: holds a cluster-wide lock while a command runs or a process lives.
 struct LockCommand: ParsableCommand {

@@ -68,10 +68,12 @@ enum ImportValidator {
         for definition in file.jobs {
             guard let index = writer.owners[definition.position.line]?.job else { continue }
             var spec = definition.spec
-            if jobs[index].isScheduled, let hazard = JobHazard.outsideWork(of: definition.key, spec) {
+            if jobs[index].isScheduled, let hazard = JobHazard.outsideWork(of: definition.key, spec)
+            {
                 let line = jobs[index].command?.line ?? jobs[index].origin
                 spec.allowsOutsideWork = true
-                jobs[index].set("outside_work", "allow", line, remark: "The work can outlive its run.")
+                jobs[index].set(
+                    "outside_work", "allow", line, remark: "The work can outlive its run.")
                 jobs[index].warn(line, "\(hazard.problem).")
             }
             specs.append((definition.key, spec))
@@ -79,7 +81,9 @@ enum ImportValidator {
         }
         for hazard in JobHazard.find(in: specs) {
             guard let index = owners[hazard.key], !jobs[index].isDisabled else { continue }
-            let field = hazard.field == .command ? jobs[index].command : jobs[index].fields[hazard.field.rawValue]
+            let field =
+                hazard.field == .command
+                ? jobs[index].command : jobs[index].fields[hazard.field.rawValue]
             jobs[index].disable(
                 field?.line ?? jobs[index].origin,
                 "Holdfast refuses it: \(hazard.problem). To fix that, \(hazard.remedy).")

@@ -224,7 +224,10 @@ package final class ChildLauncher {
 
     private func watcherSocket() throws(Failure) -> Int32 {
         do throws(SystemCallFailure) {
-            let watcher = if let live = self.liveWatcher { live } else { try ConnectionWatcherProcess.start() }
+            let watcher =
+                if let live = self.liveWatcher { live } else {
+                    try ConnectionWatcherProcess.start()
+                }
             self.watcher = watcher
             return watcher.socket.fileDescriptor
         } catch {

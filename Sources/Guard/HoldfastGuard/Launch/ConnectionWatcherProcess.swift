@@ -21,7 +21,11 @@ enum ConnectionWatcherProcess {
             while true {
                 _ = parent.waitForInput(orOn: nil)
                 let result = holdfast_connections_receive(parent.fileDescriptor, &run)
-                if result > 0 { Self.watch(run) } else if result != -EAGAIN, result != -EINTR { break }
+                if result > 0 {
+                    Self.watch(run)
+                } else if result != -EAGAIN, result != -EINTR {
+                    break
+                }
             }
             Self.removeUser()
             while true { pause() }
@@ -34,7 +38,9 @@ enum ConnectionWatcherProcess {
         let run = Unmanaged.passRetained(WatchedRun(descriptors))
         let result = holdfast_start_thread(
             { pointer in
-                if let pointer { Unmanaged<WatchedRun>.fromOpaque(pointer).takeRetainedValue().serve() }
+                if let pointer {
+                    Unmanaged<WatchedRun>.fromOpaque(pointer).takeRetainedValue().serve()
+                }
                 ConnectionWatcherProcess.removeUser()
                 return nil
             }, run.toOpaque())

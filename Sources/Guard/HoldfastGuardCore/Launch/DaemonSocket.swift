@@ -28,7 +28,9 @@ package enum DaemonSocket {
 
     /// Returns the usual paths of the container daemons for a user.
     package static func containerPaths(of userID: UInt32) -> [String] {
-        ["/run", "/run/user/\(userID)"].flatMap { [$0 + "/docker.sock", $0 + "/podman/podman.sock"] }
+        ["/run", "/run/user/\(userID)"].flatMap {
+            [$0 + "/docker.sock", $0 + "/podman/podman.sock"]
+        }
             + ["/run/containerd/containerd.sock"]
     }
 

@@ -180,7 +180,9 @@ extension RunnerPlan {
         self.userRuntimeDirectory = try reader.text(limit: Limits.textBytes)
         self.userStateDirectory = try reader.text(limit: Limits.textBytes)
         // Few plans have such a field, and the table would slow down the start of every runner.
-        if reader.remaining > 0 { self = try reader.read(trailing: Self.trailingFields, into: self) }
+        if reader.remaining > 0 {
+            self = try reader.read(trailing: Self.trailingFields, into: self)
+        }
         try reader.finishWithUnknownFields()
         guard self.hasSafePaths else { throw .badText }
     }
