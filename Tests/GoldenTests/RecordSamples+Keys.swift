@@ -160,6 +160,15 @@ extension RecordSamples {
                 $0.placement.addresses = ["192.0.2.10/24", "2001:db8::a/64"].compactMap(
                     IPPrefix.init)
             },
+            self.job("strict") { $0.isStrict = true },
+            self.job("strict-with-exceptions") {
+                ($0.isStrict, $0.allowsOutsideWork, $0.freezesWithoutLimit) = (true, true, true)
+                $0.successCodes = Array(0...9)
+            },
+            self.job("disposable") {
+                $0.container = JobContainer(image: "nginx")
+                $0.container?.disposable = ["/data"]
+            },
             self.job("spread") { $0.placement.spread = .zone },
             self.job("journal") { $0.logs.target = .journal },
             self.job("number-restart") {

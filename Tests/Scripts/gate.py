@@ -203,7 +203,7 @@ def debian_packages(phase):
         "etcd": tests + "etcd-server etcd-client",
         "postgresql": tests + "postgresql-15 pgbouncer",
         "disks": "e2fsprogs iproute2 python3-fusepy",
-        "logind": machines + "dbus libpam-systemd",
+        "logind": machines + "dbus libpam-systemd sudo podman crun busybox-static",
         "interruptions": "iproute2 postgresql-15 strace tini",
         "budgets": "valgrind",
         "install": machines + "curl nftables nginx-light rpm",

@@ -77,7 +77,7 @@ struct DaemonDelegatingCommandTests {
     func harmless(script: String) { #expect(Self.client(inScript: script) == nil) }
 
     @Test(
-        "A login session is found in each usual form",
+        "A login session is found in each usual form, and counts only outside a job",
         arguments: [
             ("su - app -c work", "su -l"), ("/bin/su -l app -c work", "su -l"),
             ("su app -lc work", "su -l"), ("su -c work --login app", "su -l"),
@@ -89,6 +89,7 @@ struct DaemonDelegatingCommandTests {
             ("bash -lc work", nil),
         ])
     func loginSessions(script: String, client: String?) {
+        #expect(DaemonDelegatingCommand.find(inJob: ["/bin/sh", "-c", script]) == nil)
         #expect(Self.client(inScript: script) == client)
     }
 

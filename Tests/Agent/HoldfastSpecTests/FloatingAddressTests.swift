@@ -64,16 +64,16 @@ struct FloatingAddressTests {
     }
 
     @Test(
-        "A hook that adds an address or a mount has a warning",
+        "A hook that adds an address is an error, and one that mounts has a warning",
         arguments: [
-            ("[ip, address, add, 192.0.2.10/32, dev, lo]", true),
-            ("'true && /sbin/ip -6 a replace x'", true),
-            ("'mountpoint -q /a || mount /a'", true), ("[ip, address, show]", false),
-            ("'echo mount a'", false),
+            ("[ip, address, add, 192.0.2.10/32, dev, lo]", 1, 0),
+            ("'true && /sbin/ip -6 a replace x'", 1, 0), ("[sudo, -n, ip, addr, add, x]", 1, 0),
+            ("'mountpoint -q /a || mount /a'", 0, 1), ("[ip, address, show]", 0, 0),
+            ("'echo mount a'", 0, 0),
         ])
-    func hooks(command: String, hasWarning: Bool) throws {
+    func hooks(command: String, errors: Int, warnings: Int) throws {
         let file = try Self.parse("a: {command: [a], pre_start: [{command: \(command)}]}")
-        #expect(file.warnings.count == (hasWarning ? 1 : 0))
+        #expect(file.hazardErrors().count == errors && file.warnings.count == warnings)
     }
 
     @Test("Only a host with the range and the subnet is eligible")

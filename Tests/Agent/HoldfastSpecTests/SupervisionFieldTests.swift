@@ -225,8 +225,6 @@ struct SupervisionFieldTests {
     @Test(
         "Risky settings get a note",
         arguments: [
-            ("state_directory: a", "does not move"),
-            ("state_directory: a, hosts: {require: {host: h1}}", nil),
             ("env: {PGPASSWORD: x}", "'env_file'"),
             ("env: {DB_PASSWORD_FILE: /a, TOKEN_COUNT: 1}", nil),
             ("stop: {grace: 6m}", "TimeoutStopSec"),
@@ -235,8 +233,6 @@ struct SupervisionFieldTests {
             ("reload: [kill, -HUP, $MAINPID]", "is not expanded"),
             ("reload: kill -HUP $MAINPID", nil),
             ("pre_start: source /a", "as in bash"),
-            ("runtime_directory: once", "empties it"),
-            ("runtime_directory: a", nil),
             ("depends_on: once", "if that job is a service"),
             ("depends_on: onse", "not in this file"),
         ] as [(String, String?)])

@@ -113,6 +113,16 @@ struct CrontabImportTests {
         #expect(fixture.text.contains("/tab:2: " + line))
     }
 
+    @Test("Only a schedule may hand its work to a daemon, and a service that does is commented out")
+    func outsideWork() throws {
+        let fixture = try ImportFixture(
+            .crontab, ["tab": "@daily docker exec db dump\n@daily /opt/a\n@reboot ssh b work"])
+        #expect(fixture.jobs.map(\.spec.allowsOutsideWork) == [true, false])
+        #expect(
+            fixture.text.contains("outside_work: allow  # ")
+                && fixture.text.contains("commented out"))
+    }
+
     @Test(
         "A job is named after its real program",
         arguments: [

@@ -55,6 +55,7 @@ struct ImportFixture {
         host.account = { ["alice": (1000, [1000]), "root": (0, [0])][$0] }
         host.home = { ["alice": "/usr", "root": "/", "nobody": "/nonexistent"][$0] }
         host.shell = { _ in nil }
+        host.hostName = "db1.example.org"
         var importer = JobImporter(format, host: host)
         configure(&importer)
         self.directory = root

@@ -77,6 +77,7 @@ struct SystemdImportTests {
               success_codes: [0, 75, 143]
               runtime_directory: shop
               state_directory: shop
+              hosts: {require: {host: db1}}
               ulimits: {nofile: "1024:4096", core: unlimited}
               limits: {memory: 1536M, cpus: 0.5}
               capabilities: [net_bind_service]

@@ -32,11 +32,18 @@ struct GuardFrameTests {
         launch.addresses = ["192.0.2.10/24"].compactMap(IPPrefix.init)
         var session = GuardSamples.session
         session.safeDuration = .seconds(5)
-        let requests = GuardSamples.requests + [.launch(launch), .adopt(session)]
+        var filtered = GuardSamples.launchSpec()
+        filtered.daemonAccess = .refused
+        let requests =
+            GuardSamples.requests + [.launch(launch), .adopt(session), .launch(filtered)]
+        var hello = GuardSamples.hello(runs: [])
+        hello.isRootWithoutCgroups = true
         try GoldenBytes.check("guard-requests", version: version, requests) {
             try GuardFrame.encode($0)
         }
-        try GoldenBytes.check("guard-reports", version: version, GuardSamples.reports) {
+        try GoldenBytes.check(
+            "guard-reports", version: version, GuardSamples.reports + [.hello(hello)]
+        ) {
             try GuardFrame.encode($0)[0]
         }
         let toRunner: [RunnerRequest] = [.stop(isFenced: true), .control(request: 9, .signal(1))]

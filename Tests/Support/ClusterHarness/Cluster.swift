@@ -3,6 +3,7 @@ import HoldfastAPI
 import HoldfastCommand
 import HoldfastCore
 import HoldfastSpec
+import TestSupport
 import Testing
 
 /// A cluster of real agents and guards that one test runs on this machine.
@@ -172,8 +173,14 @@ final class Cluster {
             labels: {zone: z\(host.name.dropFirst())}
             \(host.disk.map { "data: \($0.path)" } ?? "")
             \(self.engine.map { "engine: \($0)" } ?? "")
+            \(self.hasCgroups ? "" : "allow: {without_cgroups: [jobs, locks]}")
             \(appending)
             """
+    }
+
+    private var hasCgroups: Bool {
+        Privileges.canCreateCgroups && self.options.users.guardAccount == nil
+            && [nil, "cgroup"].contains(self.options.containment)
     }
 
     private var userSettings: String {

@@ -25,6 +25,9 @@ final class JobFileSystemView {
         }
     }
 
+    /// Whether it is certain that jobs see no network file system.
+    var isAllLocal: Bool { self.tables.guard?.isAllLocal == true }
+
     /// Returns whether the agent can tell what a job finds at an absolute path, if anything.
     func isVisible(_ path: String) -> Bool {
         var path = path

@@ -70,7 +70,10 @@ struct PrerequisiteInspector: Sendable {
         case .controller(let name):
             return self.controllers?.contains(name) == false
                 ? Problem(text: "the cgroup v2 controller '\(name)' is not available") : nil
-        case .user, .group, .scriptProgram, .file, .networkState: return nil
+        case .networkState(let name):
+            return view.isAllLocal
+                ? Problem(text: "the 'state_directory' '\(name)' is on a local disk") : nil
+        case .user, .group, .scriptProgram, .file: return nil
         }
     }
 

@@ -1,7 +1,7 @@
 internal import HoldfastShell
 
 extension ImportedJob {
-    /// Replaces `su - USER -c SCRIPT` in a job of root by the field `user`, because `su` leaves the job's cgroup.
+    /// Replaces `su - USER -c SCRIPT` in a job of root by the field `user`, which needs no root and no second process.
     ///
     /// It changes nothing if root's shell has any part in the command, such as opening a log file, or if the job has
     /// other commands, which need root.

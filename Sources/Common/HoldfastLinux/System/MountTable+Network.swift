@@ -27,7 +27,15 @@ extension MountTable {
         return table.isOnNetwork(device: "\(major):\(minor)")
     }
 
-    func isOnNetwork(device: Substring) -> Bool {
+    /// Whether no mount is a network file system, or may become one at its first use.
+    package var isAllLocal: Bool {
+        !self.mounts.contains {
+            Self.networkTypes.contains($0.type)
+                || $0.type == "autofs" && !$0.point.hasPrefix("/proc/")
+        }
+    }
+
+    private func isOnNetwork(device: Substring) -> Bool {
         self.mounts.contains { $0.device == device && Self.networkTypes.contains($0.type) }
     }
 }

@@ -90,7 +90,7 @@ struct PreparedRun {
                 let local = paths.first(where: { MountTable.isOnNetwork($0) != true })
             {
                 throw RunStepFailure(
-                    "the state_directory \(local) is on a local disk; pin the job to one host, mount "
+                    "the state_directory \(local) is on a local disk; pin the job with 'hosts.require', mount "
                         + "a network file system there, or use 'cache_directory'")
             }
             self.environment.runnerEntries.append(

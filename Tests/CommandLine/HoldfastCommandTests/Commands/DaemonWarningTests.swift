@@ -1,7 +1,7 @@
 import HoldfastAPISupport
 import Testing
 
-@Suite("Warnings about commands that delegate work to a daemon")
+@Suite("Commands that delegate work to a daemon")
 struct DaemonWarningTests {
     private static let jobs = """
         version: 1
@@ -14,48 +14,31 @@ struct DaemonWarningTests {
             shell: echo docker run
         """
 
-    @Test(
-        "check and apply warn about each affected job and still succeed",
-        arguments: [["check"], ["apply", "--no-wait"]])
-    func warnsAboutJobsFile(command: [String]) throws {
-        try CommandTests.withServer { server in
-            let result = try CommandOutput.runCLI(
-                command + ["-"], socket: server.socket, input: Self.jobs)
-            #expect(result.status == 0 && !result.output.contains("warning"))
-            #expect(
-                result.errorOutput.contains(
-                    ":4:15: warning: job 'web': 'docker run' hands work to a container runtime. "
-                        + "Holdfast cannot stop that work, so two copies can run at once.\n"))
-            #expect(result.errorOutput.contains(":6:12: warning: job 'report': 'ssh' hands work"))
-            #expect(result.errorOutput.contains("hint: run the image with the field 'container'"))
-            #expect(!result.errorOutput.contains("'plain'"))
-        }
+    @Test("check has an error for each affected job, which names the field and 'container'")
+    func refusesJobsFile() throws {
+        let result = try CommandOutput.runCLI(["check", "-"], input: Self.jobs)
+        let errors = result.errorOutput.split(separator: "\n").filter { $0.contains("hands work") }
+        #expect(result.status == 1 && errors.count == 2)
+        #expect(errors.first?.contains(":4:15: job 'web': 'docker run' hands work") == true)
+        #expect(errors.last?.contains(":6:12: job 'report': 'ssh' hands work") == true)
+        #expect(
+            errors.allSatisfy { $0.contains("'outside_work: allow'") && $0.contains("'container'") }
+        )
+        let allowed = Self.jobs + "\ndefaults: {outside_work: allow}"
+        #expect(try CommandOutput.runCLI(["check", "-"], input: allowed).status == 0)
     }
 
-    @Test("Excess warnings are summarized as a count, and --all-notes lists them all")
-    func summarizesManyWarnings() throws {
-        let file = "version: 1\njobs:\n" + (10..<22).map { "  j\($0): {shell: ssh db}\n" }.joined()
-        let brief = try CommandOutput.runCLI(["check", "-"], input: file).errorOutput
-        #expect(brief.contains("applies to 2 more jobs") && !brief.contains("'j21'"))
-        let full = try CommandOutput.runCLI(["check", "-", "--all-notes"], input: file).errorOutput
-        #expect(full.contains("'j21'") && !full.contains("more jobs"))
-    }
-
-    @Test(
-        "run, queue add, each and lock print the warning and otherwise behave the same",
-        arguments: [
-            ["run", "k", "--no-wait"], ["queue", "add", "q", "--create"], ["each"], ["lock", "k"],
-        ])
-    func warnsAboutCommandLine(command: [String]) throws {
+    @Test("lock prints a warning and otherwise behaves the same")
+    func warnsAboutLock() throws {
         func run(_ script: String) throws -> CommandOutput {
             let server = try TestServer()
             defer { server.stop() }
             return try CommandOutput.runCLI(
-                command + ["--", "sh", "-c", script], socket: server.socket)
+                ["lock", "k", "--", "sh", "-c", script], socket: server.socket)
         }
         let (warned, plain) = (try run("true || systemd-run app"), try run("true"))
         #expect(
-            warned.errorOutput.hasPrefix("warning: 'systemd-run' hands work to a service manager."))
+            warned.errorOutput.hasPrefix("warning: 'systemd-run' hands work to a service manager"))
         #expect(!plain.errorOutput.contains("warning"))
         #expect(warned.status == plain.status && !warned.output.contains("warning"))
     }

@@ -1,0 +1,146 @@
+import Glibc
+import HoldfastAPI
+import TestSupport
+import Testing
+
+@testable import ClusterHarness
+
+/// Tests that work and state stay with their run, or that the job is refused.
+@Suite("Contained work", .serialized, .timeLimit(.minutes(5)))
+struct ContainedWorkTests {
+    private static let options = Cluster.Options(size: 1, leaseSeconds: 20)
+    /// Whether this process has CAP_SYS_ADMIN, as the guard of the system service does.
+    private static let isPrivileged =
+        Privileges.canCreatePIDNamespaces && Privileges.canCreateCgroups
+
+    private static func apply(_ jobs: String) -> String {
+        "holdfast apply --min-healthy-time 0s - <<'END'\n{version: 1, jobs: {\(jobs)}}\nEND"
+    }
+
+    @Test("C42: Every way to submit a visible handoff is refused, unless it is declared")
+    func visibleHandoffs() throws {
+        try Cluster.runFormed(Self.options) { cluster in
+            let command = "-- sh -c 'true || docker run app'"
+            for (start, status) in [
+                ("holdfast run a --attach", Int32(65)), ("echo | holdfast each --directory /", 255),
+                ("holdfast queue add q --create", 65),
+            ] {
+                try cluster.expectCommand(
+                    "\(start) \(command)", status: status, prints: "'outside_work: allow'",
+                    "'container'")
+                try cluster.expectCommand("! holdfast get q")
+                try cluster.expectCommand("\(start) --outside-work \(command)")
+            }
+            try cluster.expectCommand("holdfast queue add q \(command)", status: 65)
+            let job = "b: {shell: 'true || ssh b work', restart: never"
+            try cluster.expectCommand(Self.apply(job + "}"), status: 65, prints: "'ssh' hands work")
+            try cluster.expectCommand(Self.apply(job + ", outside_work: allow}"))
+        }
+    }
+
+    @Test("C42: State needs a pinned job, and a runtime directory has one job in the whole cluster")
+    func directories() throws {
+        try Cluster.runFormed(Self.options) { cluster in
+            let idle = "command: [sleep, 600], start: on-demand"
+            try cluster.expectCommand(
+                Self.apply("a: {\(idle), state_directory: holdfast-test}"), status: 65,
+                prints: "'hosts: {require:", "network file system", "'cache_directory'")
+            try cluster.expectCommand(
+                Self.apply("a: {\(idle), state_directory: s, hosts: {require: {host: h1}}}"))
+            try cluster.expectCommand(Self.apply("b: {\(idle), runtime_directory: r}"))
+            try cluster.expectCommand(
+                Self.apply("c: {\(idle), runtime_directory: r/c}"), status: 65, prints: "with 'b'")
+        }
+    }
+
+    @Test(
+        "G32: A script cannot reach a daemon, also after an upgrade, and ends with its watcher",
+        .enabled(if: Self.isPrivileged, "requires CAP_SYS_ADMIN"))
+    func scripts() throws {
+        try Cluster.runFormed(Self.options) { cluster in
+            let (host, directory) = (cluster.hosts[0], cluster.scratch.path)
+            try TestFile.write(
+                """
+                import os, socket, sys, time
+                os.makedirs(sys.argv[1], exist_ok=True)
+                os.chdir(sys.argv[1])
+                servers = {name: socket.socket(socket.AF_UNIX) for name in ("docker.sock", "database-of-the-job")}
+                for name in ("docker.sock", "database-of-the-job", "link-to-the-daemon"):
+                    if os.path.lexists(name): os.unlink(name)
+                for name, server in servers.items():
+                    server.bind(name)
+                    server.listen()
+                os.symlink("docker.sock", "link-to-the-daemon")
+                for _ in range(3000):
+                    results = [socket.socket(socket.AF_UNIX).connect_ex(os.path.abspath(name))
+                               for name in ("docker.sock", "link-to-the-daemon", "database-of-the-job")]
+                    for name, result in zip(("docker.sock", "docker.sock", "database-of-the-job"), results):
+                        if result == 0: servers[name].accept()[0].close()
+                    with open("../results-" + os.environ["HOLDFAST_KEY"], "w") as file:
+                        print(*results, file=file)
+                    time.sleep(0.1)
+                """, to: directory + "/client.py")
+            let client =
+                "user: root, command: [/usr/bin/python3, \(directory)/client.py, \(directory)"
+            try cluster.apply(
+                """
+                  refused: {\(client)/a]}
+                  allowed: {\(client)/b], outside_work: allow}
+                  plain: {command: [sleep, 600]}
+                """)
+            func expectResults() throws {
+                try cluster.expectCommand("rm -f results-*")
+                try cluster.retryUntilSuccess(
+                    "grep -x '13 13 0' results-refused && grep -x '0 0 0' results-allowed")
+            }
+            try expectResults()
+            try cluster.retryUntilSuccess(
+                "holdfast logs refused | grep -c 'a/docker.sock.*outside_work' | grep -x 1")
+            let plain = try #require(try cluster.waitUntilRunning("plain").pid)
+            try cluster.expectCommand(
+                "test \"$(grep Seccomp /proc/\(plain)/status)\" = \"$(grep Seccomp /proc/self/status)\""
+            )
+            let before = try cluster.waitUntilRunning("refused")
+            let guardID = try #require(host.guardProcess?.processID)
+            kill(guardID, SIGHUP)
+            try cluster.retryUntilSuccess("grep -q -- --resume /proc/\(guardID)/cmdline")
+            try host.restartAgent()
+            try expectResults()
+            #expect(try cluster.waitUntilRunning("refused").pid == before.pid)
+            try cluster.expectCommand(
+                """
+                for child in $(cat /proc/\(guardID)/task/*/children); do
+                    if grep -qx hf-connect /proc/$child/comm; then kill -KILL $child; fi
+                done
+                """)
+            _ = try cluster.waitUntilRunning("refused", above: try #require(before.token))
+            try expectResults()
+        }
+    }
+
+    @Test(
+        "G33: Without cgroups, jobs and a client's locks need the host's consent",
+        .enabled(if: Self.isPrivileged, "requires CAP_SYS_ADMIN"))
+    func withoutCgroups() throws {
+        try Cluster.run(Self.options) { cluster in
+            let host = cluster.hosts[0]
+            host.guardSetup = "mount -t tmpfs tmpfs /sys/fs/cgroup"
+            try cluster.start()
+            let job = Self.apply("a: {command: [sleep, 600]}")
+            let lock = "sleep 5 >/dev/null 2>&1 & holdfast lock a-lock --pid $!"
+            try cluster.retryUntilSuccess("holdfast hosts | grep no-cgroups")
+            for command in [job, "holdfast run b -- true", "holdfast queue add q --create -- true"]
+            {
+                try cluster.expectCommand(command, status: 65, prints: "without_cgroups: [jobs]")
+            }
+            try cluster.expectCommand("holdfast lock a-lock -- true")
+            for work in ["jobs", "locks"] {
+                try cluster.expectCommand(lock, status: 78, prints: "without_cgroups: [locks]")
+                try host.configure("allow", "{without_cgroups: [jobs, \(work)]}")
+                try host.restartAgent()
+                try cluster.retryUntilSuccess(job)
+            }
+            try cluster.expectCommand(lock)
+        }
+    }
+}
