@@ -64,17 +64,17 @@ struct ContainedWorkTests {
                 import os, socket, sys, time
                 os.makedirs(sys.argv[1], exist_ok=True)
                 os.chdir(sys.argv[1])
-                servers = {name: socket.socket(socket.AF_UNIX) for name in ("docker.sock", "database-of-the-job")}
-                for name in ("docker.sock", "database-of-the-job", "link-to-the-daemon"):
+                servers = {name: socket.socket(socket.AF_UNIX) for name in ("docker.sock", "db")}
+                for name in ("docker.sock", "db", "link"):
                     if os.path.lexists(name): os.unlink(name)
                 for name, server in servers.items():
                     server.bind(name)
                     server.listen()
-                os.symlink("docker.sock", "link-to-the-daemon")
+                os.symlink("docker.sock", "link")
                 for _ in range(3000):
                     results = [socket.socket(socket.AF_UNIX).connect_ex(os.path.abspath(name))
-                               for name in ("docker.sock", "link-to-the-daemon", "database-of-the-job")]
-                    for name, result in zip(("docker.sock", "docker.sock", "database-of-the-job"), results):
+                               for name in ("docker.sock", "link", "db")]
+                    for name, result in zip(("docker.sock", "docker.sock", "db"), results):
                         if result == 0: servers[name].accept()[0].close()
                     with open("../results-" + os.environ["HOLDFAST_KEY"], "w") as file:
                         print(*results, file=file)

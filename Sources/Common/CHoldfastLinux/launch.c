@@ -523,19 +523,16 @@ static int prepare_runner(struct holdfast_launch *plan) {
 
 /* Hands the run's connections to the watcher (G32). Returns 0, or the child's exit status. */
 static int filter_connections(struct holdfast_launch *plan) {
-    bool may_use_daemon = false, has_ipv6_size = false;
+    bool may_use_daemon = false;
     for (char *const *path = plan->daemon_sockets; *path != NULL; path++) {
-        if (call(SYS_faccessat, AT_FDCWD, (long)*path, W_OK, 0, 0) < 0) continue;
-        may_use_daemon = true;
-        /* The address has two more bytes, and some clients add the NUL. */
-        has_ipv6_size |= strlen(*path) == 25 || strlen(*path) == 26;
+        may_use_daemon |= call(SYS_faccessat, AT_FDCWD, (long)*path, W_OK, 0, 0) == 0;
     }
     set_capability(CAP_SYS_ADMIN, true);
-    struct holdfast_watched_run run = {holdfast_connections_filter(has_ipv6_size), 1, {-1, -1}};
+    struct holdfast_watched_run run = {holdfast_connections_filter(), 1, {-1, -1}};
     set_capability(CAP_SYS_ADMIN, false);
     if (run.listener == -EACCES && may_use_daemon) {
         call(SYS_prctl, PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
-        run.listener = holdfast_connections_filter(has_ipv6_size);
+        run.listener = holdfast_connections_filter();
     }
     if (run.listener >= 0 || may_use_daemon) {
         /* Without its watcher, a run could connect to no Unix socket, so it must not survive it. */

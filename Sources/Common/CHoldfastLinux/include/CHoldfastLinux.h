@@ -242,12 +242,12 @@ bool holdfast_is_root_controlled(const char *path);
 
 /*
  * Makes connect(2) wait for an answer, in the calling thread and all of its descendants. Addresses
- * with the size of an IPv4 address pass at once, and so do those of IPv6 unless that is overridden.
+ * with the size of an IPv4 address pass at once. That of IPv6 is also the size of Podman's path.
  *
  * Returns the listener. Fails with -EACCES without CAP_SYS_ADMIN or PR_SET_NO_NEW_PRIVS, and with
  * -EBUSY if another filter has a listener. Async-signal-safe. See seccomp_unotify(2).
  */
-int holdfast_connections_filter(bool reports_ipv6_size);
+int holdfast_connections_filter(void);
 
 /* The descriptors that a filtered run hands to the process that answers it. */
 struct holdfast_watched_run {
