@@ -47,6 +47,9 @@ struct ContainedWorkTests {
                 prints: "'hosts: {require:", "network file system", "'cache_directory'")
             try cluster.expectCommand(
                 Self.apply("a: {\(idle), state_directory: s, hosts: {require: {host: h1}}}"))
+            let elsewhere = "{\(idle), state_directory: s, hosts: {require: {host: h2}}}"
+            try cluster.expectCommand(
+                Self.apply("a: " + elsewhere), status: 65, prints: "is on h1", "'holdfast stop a'")
             try cluster.expectCommand(Self.apply("b: {\(idle), runtime_directory: r}"))
             try cluster.expectCommand(
                 Self.apply("c: {\(idle), runtime_directory: r/c}"), status: 65, prints: "with 'b'")

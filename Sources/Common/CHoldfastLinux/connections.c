@@ -23,6 +23,11 @@
 #define SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV (1UL << 5)
 #endif
 
+#ifndef SECCOMP_IOCTL_NOTIF_SET_FLAGS
+#define SECCOMP_IOCTL_NOTIF_SET_FLAGS SECCOMP_IOW(4, __u64)
+#define SECCOMP_USER_NOTIF_FD_SYNC_WAKE_UP 1UL
+#endif
+
 #if defined(__x86_64__)
 #define OWN_ARCHITECTURE AUDIT_ARCH_X86_64
 #else
@@ -49,7 +54,10 @@ int holdfast_connections_filter(void) {
     if (result < 0 && errno == EINVAL) {
         result = syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, flags, &program);
     }
-    return result < 0 ? -errno : (int)result;
+    if (result < 0) return -errno;
+    /* Since Linux 6.6, the caller can hand its processor to the listener. */
+    ioctl((int)result, SECCOMP_IOCTL_NOTIF_SET_FLAGS, SECCOMP_USER_NOTIF_FD_SYNC_WAKE_UP);
+    return (int)result;
 }
 
 union control {

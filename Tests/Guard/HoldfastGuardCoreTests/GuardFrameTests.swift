@@ -41,9 +41,13 @@ struct GuardFrameTests {
         try GoldenBytes.check("guard-requests", version: version, requests) {
             try GuardFrame.encode($0)
         }
-        try GoldenBytes.check(
-            "guard-reports", version: version, GuardSamples.reports + [.hello(hello)]
-        ) {
+        // The highest launch field rises with each release, and is no part of the format.
+        let reports = (GuardSamples.reports + [.hello(hello)]).map { report -> GuardReport in
+            guard case .hello(var hello) = report else { return report }
+            hello.highestLaunchField = 10
+            return .hello(hello)
+        }
+        try GoldenBytes.check("guard-reports", version: version, reports) {
             try GuardFrame.encode($0)[0]
         }
         let toRunner: [RunnerRequest] = [.stop(isFenced: true), .control(request: 9, .signal(1))]

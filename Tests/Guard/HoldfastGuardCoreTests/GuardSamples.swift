@@ -79,11 +79,9 @@ enum GuardSamples {
     }
 
     static func hello(runs: [LiveRun], session: GuardSession? = session) -> GuardHello {
-        var hello = GuardHello(
+        GuardHello(
             agentNumber: 3, incarnation: 0xFEED_FACE, containment: .cgroup, session: session,
             isFenced: true, isShuttingDown: false, retiredThrough: 6, runs: runs)
-        hello.highestLaunchField = 10
-        return hello
     }
 
     static let reports: [GuardReport] = [

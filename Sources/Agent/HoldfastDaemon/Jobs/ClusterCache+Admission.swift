@@ -65,7 +65,7 @@ extension ClusterCache {
         guard !changed.isEmpty else { return nil }
         let hazard =
             JobHazard.find(in: changed, beside: self.jobs(with: jobs, without: dropped)).first
-            ?? changed.lazy.compactMap(self.abandonedState).first
+            ?? self.abandonedState(of: changed, dropping: dropped)
             ?? self.missingCgroups(for: changed)
         return hazard.map(APIFailure.init)
     }
@@ -92,20 +92,46 @@ extension ClusterCache {
         return (record?.holder?.session ?? record?.lastOutcome?.session)?.host
     }
 
-    /// Returns the hazard of pinning an active job to another host than the one with its state.
-    private func abandonedState(_ key: Key, _ spec: JobSpec) -> JobHazard? {
-        guard let job = self.keys[key]?.record.job, !job.isStoppedByUser, !spec.hasMovableState,
-            // The launches of such a job have found a network file system.
-            !job.spec.isStrict || !job.spec.hasMovableState,
-            let name = spec.plan[.state].first(where: job.spec.plan[.state].contains),
-            let host = self.lastHost(of: key), let new = spec.placement.requiredHosts.first,
-            new != host.text, job.spec.placement.requiredHosts != [new]
+    /// Returns the hazard of a job that is pinned to another host than the one with its state.
+    ///
+    /// That state can also be a dropped job's, as in a rename.
+    private func abandonedState(of jobs: [(Key, JobSpec)], dropping dropped: Set<Key>) -> JobHazard?
+    {
+        let inherited = dropped.sorted().compactMap(self.localState)
+        for (key, spec) in jobs where !spec.plan[.state].isEmpty && !spec.hasMovableState {
+            let own = self.localState(of: key).map { [$0] } ?? []
+            let pin = spec.placement.requiredHosts[0]
+            for name in spec.plan[.state] {
+                let sources = (self.keys[key]?.record.job == nil ? inherited : own).filter {
+                    $0.names.contains(name)
+                }
+                guard let source = sources.first, !sources.contains(where: { $0.host == pin })
+                else {
+                    continue
+                }
+                return JobHazard(
+                    key: key, field: .hosts,
+                    problem:
+                        "its 'state_directory' '\(name)' is on \(source.host), and does not move to \(pin)",
+                    remedy:
+                        "pin it to \(source.host); or run 'holdfast stop \(shell: source.key)', copy the "
+                        + "directory, apply the file and start the job")
+            }
+        }
+        return nil
+    }
+
+    /// Returns the state directories of a declared job that nobody has stopped, and the host that has them.
+    private func localState(of key: Key) -> (key: Key, names: [String], host: String)? {
+        guard let job = self.keys[key]?.record.job, !job.isTransient, !job.isStoppedByUser,
+            !job.spec.plan[.state].isEmpty
         else { return nil }
-        return JobHazard(
-            key: key, field: .hosts,
-            problem: "its 'state_directory' '\(name)' is on \(host), and does not move to \(new)",
-            remedy: "pin it to \(host); or run 'holdfast stop \(shell: key)', copy the directory, "
-                + "apply the file and start the job")
+        // The launches of a strict job that can move have found a network file system.
+        let host =
+            job.spec.hasMovableState
+            ? job.spec.isStrict ? nil : self.lastHost(of: key)
+            : self.hosts.first { [$0.text] == job.spec.placement.requiredHosts }
+        return host.map { (key, job.spec.plan[.state], $0.text) }
     }
 
     /// Returns the hazard of a job that only hosts without cgroups match (G33).

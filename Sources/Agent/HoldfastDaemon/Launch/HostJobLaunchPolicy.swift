@@ -45,12 +45,20 @@ package struct HostJobLaunchPolicy: Sendable {
         self.allow.root && (self.users == .any || account.userID == 0)
     }
 
-    /// Returns whether a job has only the rights of the default account, which no daemon obeys (G32).
-    func isUnprivilegedDefault(_ account: UserAccount, of spec: JobSpec) -> Bool {
-        self.defaultUser != nil && spec.user == self.defaultUser && spec.group == nil
-            && account.userID != 0 && account.groups.allSatisfy { $0 == account.groupID }
-            && spec.plan.capabilities?.isEmpty != false
-            && !spec.plan.preStart.contains(where: \.runsAsRoot)
+    /// Returns whether an account is the default one, and no daemon on this host obeys it (G32).
+    func isPowerlessDefault(_ account: UserAccount, named user: String?) -> Bool {
+        guard user != nil, user == self.defaultUser, account.userID != 0, !account.hasForeignGroup,
+            account.groups.allSatisfy({ $0 == account.groupID })
+        else { return false }
+        // A user who lingers or is logged in has a service manager. The agent's sandbox hides /run/user.
+        let sessions = ["/run/systemd/users", "/run/user"].map { "\($0)/\(account.userID)" }
+        return !sessions.contains { access($0, F_OK) == 0 }
+            && !DaemonSocket.containerPaths(of: account.userID).contains { path in
+                var status = stat()
+                return stat(path, &status) == 0
+                    && (status.st_mode & S_IWOTH != 0 || status.st_uid == account.userID
+                        || status.st_gid == account.groupID)
+            }
     }
 
     /// Whether this host would let a job run as root, which some fields of a plan require.

@@ -45,6 +45,7 @@ package final class LaunchSpecBuilder {
     private struct Permission: Sendable {
         var account: UserAccount
         var programRules: ExecRestrictions
+        var isPowerlessDefault: Bool
     }
 
     private struct AccountName: Hashable {
@@ -103,7 +104,8 @@ package final class LaunchSpecBuilder {
                 let account = try UserAccount.resolve(user: user, group: group)
                 try policy.check(account)
                 return Permission(
-                    account: account, programRules: policy.programRules(home: account.home))
+                    account: account, programRules: policy.programRules(home: account.home),
+                    isPowerlessDefault: policy.isPowerlessDefault(account, named: user))
             }
         }
         let lookup: Lookup =
@@ -186,7 +188,10 @@ package final class LaunchSpecBuilder {
                 throw LaunchPreparationError(
                     reason: "'allow.addresses' does not include \(address.host)")
             }
-            if spec.refusesOutsideWork, !policy.isUnprivilegedDefault(account, of: spec) {
+            let usesRoot =
+                spec.plan.capabilities?.isEmpty == false
+                || spec.plan.preStart.contains(where: \.runsAsRoot)
+            if spec.refusesOutsideWork, usesRoot || !permission.isPowerlessDefault {
                 order.daemonAccess = isContainer ? .refusedIfFree : .refused
             }
             order.mustStayInForeground = spec.mustStayInForeground

@@ -25,8 +25,15 @@ final class JobFileSystemView {
         }
     }
 
-    /// Whether it is certain that jobs see no network file system.
-    var isAllLocal: Bool { self.tables.guard?.isAllLocal == true }
+    /// Returns whether the guard's mounts put a path on a local disk, and the agent sees no link in it.
+    func isLocal(_ path: String) -> Bool {
+        var (prefix, status) = ("", stat())
+        for name in path.split(separator: "/") {
+            prefix += "/" + name
+            if lstat(prefix, &status) == 0, status.st_mode & S_IFMT == S_IFLNK { return false }
+        }
+        return self.tables.guard?.isLocal(path) == true
+    }
 
     /// Returns whether the agent can tell what a job finds at an absolute path, if anything.
     func isVisible(_ path: String) -> Bool {

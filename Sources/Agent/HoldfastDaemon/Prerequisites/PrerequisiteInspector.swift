@@ -71,7 +71,7 @@ struct PrerequisiteInspector: Sendable {
             return self.controllers?.contains(name) == false
                 ? Problem(text: "the cgroup v2 controller '\(name)' is not available") : nil
         case .networkState(let name):
-            return view.isAllLocal
+            return HostPrerequisiteCheck.stateParents.allSatisfy { view.isLocal("\($0)/\(name)") }
                 ? Problem(text: "the 'state_directory' '\(name)' is on a local disk") : nil
         case .user, .group, .scriptProgram, .file: return nil
         }

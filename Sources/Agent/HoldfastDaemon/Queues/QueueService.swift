@@ -181,7 +181,8 @@ final class QueueService {
             // A refused task creates no queue.
             let newQueueFailure =
                 request.create == true
-                ? Self.outsideWorkFailure(of: task, in: JobSpec(command: []), queue) : nil
+                ? Self.outsideWorkFailure(
+                    of: task, in: JobSpec(command: []).admitted(over: nil), queue) : nil
             let creates =
                 request.create == true && request.arguments == nil && newQueueFailure == nil
             // The dependencies are read first, so that a refused request creates no queue.
@@ -220,14 +221,13 @@ final class QueueService {
         }
     }
 
-    /// Returns an error if a task's own words visibly hand work to a daemon, and may not.
+    /// Returns an error if a task visibly hands work to a daemon, and may not.
     private static func outsideWorkFailure(of task: QueuedTask, in spec: JobSpec, _ queue: Key)
         -> APIFailure?
     {
-        guard !task.allowsOutsideWork, !spec.allowsOutsideWork,
-            let handoff = DaemonDelegatingCommand.find(inJob: task.job(in: spec).command),
-            // C42: a queue that was stored with such a command keeps taking tasks.
-            DaemonDelegatingCommand.find(inJob: spec.taskProgram ?? []) == nil
+        let job = task.job(in: spec)
+        // C42: a queue that rc3 has stored takes the same tasks as before.
+        guard job.refusesOutsideWork, let handoff = DaemonDelegatingCommand.find(inJob: job.command)
         else { return nil }
         return APIFailure(
             status: 409, summary: "cannot add a task to '\(queue)'", why: handoff.problem,

@@ -90,7 +90,7 @@ package enum HostPrerequisiteCheck {
     }
 
     /// The directories below which a launch may put a state directory, depending on the job's rights.
-    private static var stateParents: [String] {
+    package static var stateParents: [String] {
         let system = RunPlan.Directory.Kind.state.names.parent
         let user =
             getenv("XDG_STATE_HOME").map { String(cString: $0) }

@@ -15,11 +15,12 @@ package struct JobHazard: Hashable, Sendable {
         (self.key, self.field, self.problem, self.remedy) = (key, field, problem, remedy)
     }
 
-    /// Returns the first hazard of each job that has one.
+    /// Finds the first hazard of each job that has one.
     ///
     /// - Parameters:
     ///   - jobs: The jobs to examine.
     ///   - others: The other jobs of the cluster, which are read only if one of `jobs` could conflict with them.
+    /// - Returns: The hazards, in the order of `jobs`.
     package static func find(
         in jobs: [(Key, JobSpec)], beside others: @autoclosure () -> [(Key, JobSpec)] = []
     ) -> [JobHazard] {

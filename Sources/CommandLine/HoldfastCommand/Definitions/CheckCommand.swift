@@ -1,6 +1,7 @@
 internal import ArgumentParser
 internal import HoldfastAPI
 internal import HoldfastCore
+internal import HoldfastRecords
 internal import HoldfastSpec
 
 /// `holdfast check`: validates jobs files or a host configuration, and reports all errors.
@@ -73,17 +74,31 @@ struct CheckCommand: ParsableCommand {
     }
 
     /// Returns the errors that apply only to new and changed jobs.
-    private func hazardErrors(of file: JobsFile) throws -> [Diagnostic] {
+    private func hazardErrors(of file: JobsFile) throws -> [String] {
         let errors = file.hazardErrors()
-        guard self.cluster, !errors.isEmpty else { return errors }
+        // Only the cluster knows which jobs are new, and which directories its other jobs have.
+        let usesHost = file.jobs.contains {
+            $0.spec.number != nil || !$0.spec.plan.directories.isEmpty
+        }
+        guard self.cluster, usesHost || !errors.isEmpty else { return errors.map(\.description) }
         let jobs = file.jobs.map { ApplyRequest.Job(key: $0.key.text, job: JobDocument($0.spec)) }
         var sets = ApplyRequest.Sets()
         sets.overrides = true
-        let plan = try self.connection.client().plan(.init(file: file, jobs: jobs, sets: sets))
-        guard plan.refusal != nil else { return [] }
+        let plan: PlanDocument
+        do {
+            plan = try self.connection.client().plan(.init(file: file, jobs: jobs, sets: sets))
+        } catch let failure as APIFailure where failure.exitStatus == .notPermitted {
+            return errors.map(\.description)
+        }
+        guard let refusal = plan.refusal.map({ APIFailure(status: 409, document: $0) }),
+            refusal.exitStatus == .badData
+        else { return [] }
         let changed = Set(
             plan.jobs.filter { $0.outcome != .unchanged }.map { ByteEqualString($0.key) })
-        return file.hazardErrors { changed.contains(ByteEqualString($0.text)) }
+        let own = file.hazardErrors { changed.contains(ByteEqualString($0.text)) }
+        return own.isEmpty
+            ? ["\(file.file): \(refusal.summary): \(refusal.why); \(refusal.next)"]
+            : own.map(\.description)
     }
 
     private func checkJobs(in files: [(name: String, bytes: [UInt8])]) throws {
@@ -100,7 +115,7 @@ struct CheckCommand: ParsableCommand {
             all: self.allNotes)
         Output.noteNextTicks(of: jobs, all: self.allNotes)
         let hazards = try self.hazardErrors(of: jobs)
-        for hazard in hazards { Output.error(TerminalSanitizer.sanitize(hazard.description)) }
+        for hazard in hazards { Output.error(TerminalSanitizer.sanitize(hazard)) }
         var report: PrerequisiteReport?
         if self.cluster {
             let client = try self.connection.client()

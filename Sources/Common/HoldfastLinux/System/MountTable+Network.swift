@@ -27,11 +27,13 @@ extension MountTable {
         return table.isOnNetwork(device: "\(major):\(minor)")
     }
 
-    /// Whether no mount is a network file system, or may become one at its first use.
-    package var isAllLocal: Bool {
+    /// Returns whether no mount at or above a path is a network file system, or may become one.
+    ///
+    /// The path must be absolute and free of symbolic links.
+    package func isLocal(_ path: String) -> Bool {
         !self.mounts.contains {
-            Self.networkTypes.contains($0.type)
-                || $0.type == "autofs" && !$0.point.hasPrefix("/proc/")
+            Self.relative(path, to: $0.point) != nil
+                && (Self.networkTypes.contains($0.type) || $0.type == "autofs")
         }
     }
 

@@ -224,10 +224,11 @@ package final class ChildLauncher {
 
     private func watcherSocket() throws(Failure) -> Int32 {
         do throws(SystemCallFailure) {
-            let watcher =
-                if let live = self.liveWatcher { live } else {
-                    try ConnectionWatcherProcess.start()
-                }
+            if let live = self.liveWatcher { return live.socket.fileDescriptor }
+            if self.watcher.take() != nil {
+                GuardLog.write("hf-connect was killed, and with it its jobs; starting a new one")
+            }
+            let watcher = try ConnectionWatcherProcess.start()
             self.watcher = watcher
             return watcher.socket.fileDescriptor
         } catch {
