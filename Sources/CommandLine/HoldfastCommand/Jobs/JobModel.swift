@@ -26,7 +26,7 @@ struct JobModel {
                     : "run the command as the job's user, or as root",
                 exitStatus: document.job == nil ? .badData : .notPermitted)
         }
-        (self.key, self.spec) = (key, try job.spec())
+        (self.key, self.spec) = (key, try job.storedSpec(of: key, in: document))
         self.host = document.host ?? document.last?.host
     }
 
@@ -83,6 +83,11 @@ struct JobModel {
         job.plan.protections = plan.protections
         let labels = Set(job.placement.require.map(\.name))
         job.placement.require += model.placement.require.filter { !labels.contains($0.name) }
+        // A job that rc3 has stored may keep its state on the disk of whichever host runs it.
+        if !model.isStrict, job.hasMovableState, let host = self.host {
+            job.placement.require.removeAll { $0.name == "host" }
+            job.placement.require.append(Label(name: "host", value: host))
+        }
         job.placement.require.sort()
         guard job.placement.prefer.isEmpty else { return }
         job.placement.prefer =
