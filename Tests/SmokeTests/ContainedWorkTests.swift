@@ -56,6 +56,41 @@ struct ContainedWorkTests {
         }
     }
 
+    @Test("C42: The jobs that rc3 has stored are refused only when they change")
+    func storedJobs() throws {
+        try Cluster.run(Self.options) { cluster in
+            try cluster.hosts[0].start()
+            try cluster.hosts[0].waitUntilResponding()
+            try cluster.expectCommand(
+                """
+                cp \(TestPrograms.repository)/Tests/Golden/hazards/* . &&
+                    holdfast init test --from backup && holdfast recover --name test
+                """)
+            let first = try cluster.waitUntilRunning("remote")
+            func apply(_ edit: String) -> String {
+                "sed '\(edit)' jobs.yaml | holdfast apply - --set hazards --min-healthy-time 0s"
+            }
+            try cluster.retryUntilSuccess(
+                "holdfast status | grep \"'command': remote, worker@1, worker@2\"")
+            try cluster.expectCommand("holdfast status", prints: "network file system: ledger")
+            try cluster.expectCommand("holdfast check jobs.yaml", status: 1)
+            try cluster.expectCommand("holdfast check jobs.yaml --cluster")
+            try cluster.expectCommand(apply("") + " | grep -c unchanged | grep -x 6")
+            for edit in ["s/remote: {/&description: a, /", "s/app/b/", "s/ledger: {/&nice: 1, /"] {
+                try cluster.expectCommand(apply(edit), status: 65, prints: "cannot accept job")
+            }
+            try cluster.expectCommand(apply("s/instances: 2/instances: 3/"), prints: "worker@3")
+            try cluster.expectCommand("holdfast queue add mail -- sh -c 'true || ssh db work'")
+            try cluster.expectCommand(
+                apply("s/instances: 2/instances: 3/; s/remote: {/&outside_work: allow, /"))
+            #expect(try cluster.waitUntilRunning("remote").pid == first.pid)
+            for command in ["undo remote", "restart worker@"] {
+                try cluster.expectCommand("holdfast \(command) --min-healthy-time 0s")
+            }
+            try cluster.expectCommand("! holdfast get remote | grep outside_work")
+        }
+    }
+
     @Test(
         "G32: A script cannot reach a daemon, also after an upgrade, and ends with its watcher",
         .enabled(if: Self.isPrivileged, "requires CAP_SYS_ADMIN"))

@@ -53,7 +53,7 @@ struct ManualRunTests {
         #expect(self.key.state.outcomes.count == 2 + ScheduleState.keptBackfillCount)
     }
 
-    @Test("G24: A run has at most the rights of whoever chose its arguments")
+    @Test("G24: A run has at most the rights of the client that chose its arguments")
     func rights() {
         let spec = JobSpec(command: ["/bin/report"], user: "root")
         #expect(ManualRun(arguments: ["-n"], role: .operator).job(spec).role == .operator)

@@ -153,7 +153,8 @@ final class PrerequisiteService {
             round.lastAnswer = .now()
             round.pendingHosts = Set(round.survey.questions.keys)
             for (host, questions) in round.survey.questions {
-                self.ask(host, self.questions(questions, knownTo: host)[...], in: round)
+                let known = self.questions(questions, knownTo: host)
+                self.ask(host, known[...], in: round, isComplete: known.count == questions.count)
             }
             self.finishIfDone(round)
         }

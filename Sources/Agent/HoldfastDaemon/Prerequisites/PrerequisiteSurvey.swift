@@ -205,11 +205,7 @@ struct PrerequisiteSurvey: Sendable {
             case .program, .scriptProgram: ("the program", "install the program")
             case .file where finding.field != .envFile: ("a volume", "create or mount the volume")
             case .file: ("a file", "create the file")
-            case .networkState:
-                (
-                    nil,
-                    "use 'cache_directory' if the files may be lost, pin the job to one host, or mount a network file system there"
-                )
+            case .networkState: (nil, "mount a network file system there")
             case .controller:
                 (nil, "enable the controller for the guard's cgroup ('Delegate=yes' in systemd)")
             }

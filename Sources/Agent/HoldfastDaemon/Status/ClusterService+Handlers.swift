@@ -22,6 +22,9 @@ extension ClusterService {
         router.handle(.status) { request in
             let showsSecrets =
                 request.anonymousVisibility == nil && request.access.maySeeSecrets(request.peer)
+            guard !request[.hostOnly] else {
+                return self.hostStatus(showsSecrets: showsSecrets, request.reply)
+            }
             self.status(showsSecrets: showsSecrets, checksJobs: request[.checkJobs]) { result in
                 guard request[.checkJobs], case .success(var status) = result, status.quorum.ok
                 else { return request.reply(result) }

@@ -127,6 +127,16 @@ final class ClusterService {
         self.context.refreshAll { _ in reply() }
     }
 
+    /// Reports the status without reading any job.
+    func hostStatus(showsSecrets: Bool, _ completion: @escaping ReplyHandler<StatusDocument>) {
+        self.node.refresh(.warnings) {
+            completion(
+                .success(
+                    self.statusDocument(
+                        showsSecrets: showsSecrets, readsJobs: false, needsAllJobs: false)))
+        }
+    }
+
     /// Returns the status as of the last refresh, without valid job counts.
     ///
     /// Counting takes most of the time, and the dashboard derives the state of each job itself.
@@ -146,7 +156,8 @@ final class ClusterService {
     }
 
     private func statusDocument(
-        showsSecrets: Bool = false, countsJobs: Bool = true, needsAllJobs: Bool
+        showsSecrets: Bool = false, readsJobs: Bool = true, countsJobs: Bool = true,
+        needsAllJobs: Bool
     )
         -> StatusDocument
     {
@@ -158,20 +169,21 @@ final class ClusterService {
         var diagnosis = self.hostDiagnosis
         diagnosis.showsSecrets = showsSecrets
         let time = cache.clusterTime(at: now)
-        diagnosis.blockedSchedules = cache.keys.compactMap {
+        let keys = readsJobs ? cache.keys : .init()
+        diagnosis.blockedSchedules = keys.compactMap {
             $0.value.record.scheduleBlockedUntil(at: time) == nil ? nil : $0.key
         }
-        diagnosis.repeatedlyLostJobs = cache.keys.compactMap {
+        diagnosis.repeatedlyLostJobs = keys.compactMap {
             Self.isRepeatedlyLost($0.value.record, at: time) ? $0.key : nil
         }
         // A host with an incomplete cache counts only its own jobs.
         let isLocalOnly = !(needsAllJobs ? cache.health.isCacheComplete : cache.isComplete)
-        diagnosis.undeliveredAlerts = (isLocalOnly ? [] : cache.undeliveredAlerts)
+        diagnosis.undeliveredAlerts = (isLocalOnly || !readsJobs ? [] : cache.undeliveredAlerts)
             .filter { $0.record.recentExitTimes.count > 1 || !$0.record.shouldRun }.map(\.key)
         let problems = diagnosis.problems
         var failures: [(Key, RunOutcome)] = []
         var overdue: [(Key, String)] = []
-        for (key, cached) in cache.keys
+        for (key, cached) in keys
         where !isLocalOnly || cached.record.holder?.session.host == self.hostInfo.host {
             guard countsJobs || cached.record.lastOutcome.map(Self.hasNotableCause) == true,
                 cached.record.isListed(key)
@@ -205,15 +217,15 @@ final class ClusterService {
             containment: status.containment?.description ?? "no guard", users: self.hostInfo.users,
             warnings: self.warnings(status) + diagnosis.warnings + self.loopLagWarnings(now)
                 + Self.warnings(about: failures) + Self.warnings(aboutOverdue: overdue)
-                + Self.dependencyWarnings(cache)
+                + (readsJobs ? Self.dependencyWarnings(cache) : [])
                 + Self.drainWarnings(cache, at: now),
             jobs: jobs,
             loop: StatusDocument.LeaseLoop(longestWaitSeconds: self.node.loopLag.longest.inSeconds),
             summary: StatusFormatter.summary(
                 status, jobs, problems: problems, isLocalOnly: isLocalOnly))
         document.problems = problems
-        document.window = cache.maintenanceWindow(at: time)
-        if cache.health.isCacheComplete {
+        document.window = readsJobs ? cache.maintenanceWindow(at: time) : nil
+        if readsJobs, cache.health.isCacheComplete {
             let pools = builder.mixedPools.sorted()
             document.deployments = cache.deployments.rows.filter(\.isOpen).map(
                 { DeploymentDocument($0, self.node.cache) })

@@ -23,7 +23,8 @@ extension AnyEndpoint {
 
     package static let status = Endpoint(
         .get, "/v1/status", permission: .read,
-        summary: "Get the cluster status as seen from this host.", parameters: [.checkJobs],
+        summary: "Get the cluster status as seen from this host.",
+        parameters: [.checkJobs, .hostOnly],
         response: .json(StatusDocument.self))
 
     // The checks load the store, so they are not for every user.
@@ -61,6 +62,10 @@ extension AnyParameter {
     package static let checkJobs = flag(
         "check_jobs",
         "Count the jobs of all hosts on a non-voter too, and ask the hosts for missing programs, users and directories of jobs."
+    )
+    package static let hostOnly = flag(
+        "host_only",
+        "Leave out the jobs, their problems and the deployments, which take long in a large cluster."
     )
     package static let followEvents = flag("follow", "Stream new events.")
     package static let sinceIndex = unsigned("since", "Only recent events after this index.")

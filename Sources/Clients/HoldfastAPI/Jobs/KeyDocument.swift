@@ -267,9 +267,9 @@ public struct KeyDocument: Codable, Sendable {
     public var role: String?
     /// The state that the user has requested.
     public var desiredState: DesiredState
-    /// What has stopped the job, unless it is started or waits for a client to start it.
+    /// The source of the job's stop, unless it is started or waits for a client to start it.
     public var stoppedBy: Suspension?
-    /// What has paused the schedule or the queue, which is `user` if both have.
+    /// The source of the pause of the schedule or the queue, which is `user` if there are two.
     public var pausedBy: Suspension?
     /// The number of times the job has been restarted.
     public var restarts: UInt64

@@ -1,4 +1,4 @@
-/// What a deployment would do now.
+/// The effects that a deployment would have now.
 package struct PlanDocument: Codable, Sendable {
     /// A field whose value would change.
     package struct Field: Codable, Sendable {

@@ -1,7 +1,7 @@
 package import HoldfastCore
 package import HoldfastRecords
 
-/// What a request does to the jobs of its sets that it does not declare, or why it is refused (C41).
+/// The effect of a request on the undeclared jobs of its sets, or the reason for its refusal (C41).
 package struct JobSetPlan: Equatable, Sendable {
     /// Why a request changes nothing, and what would work instead.
     package struct Refusal: Equatable, Sendable {

@@ -157,7 +157,7 @@ package struct RollbackGroup {
         return jobs
     }
 
-    /// Adds when a job that returns was deleted, unless nothing could have taken its place.
+    /// Adds when the revision that returns was first deleted, unless nothing could have taken its place.
     private func notingDeletion(_ job: DeploymentRequest.Job) -> DeploymentRequest.Job {
         guard let member = self.members.first(where: { $0.key == job.key }),
             member.record.job == nil,
@@ -166,7 +166,11 @@ package struct RollbackGroup {
             job.key.numberedPool == nil || !self.members.contains(where: { $0.record.job != nil })
         else { return job }
         var job = job
-        job.deletedAt = member.revisions.first?.deletion?.chosenAt ?? 0
+        // A later, failed return of the job does not make its successor any older.
+        let deleted = member.revisions.last {
+            $0.number >= job.restoredRevision ?? 0 && $0.deletion != nil
+        }
+        job.deletedAt = deleted?.deletion?.chosenAt ?? 0
         return job
     }
 

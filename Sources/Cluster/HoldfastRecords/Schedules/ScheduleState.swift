@@ -199,7 +199,7 @@ package struct TickOutcome: Hashable, Sendable {
     package var count: UInt32
     package var isManual: Bool
     package var kind: Kind
-    /// What a manual run was for, unless it was a plain `run-now`.
+    /// The purpose of a manual run, unless it was a plain `run-now`.
     @Indirect package var request: ManualRun.Summary?
     /// Whether ticks that no host has decided in time were due in a maintenance window.
     package var isInWindow = false

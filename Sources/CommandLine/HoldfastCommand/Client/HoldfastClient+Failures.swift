@@ -85,7 +85,8 @@ extension HoldfastClient {
 
     /// Warns that the requested work will not start, if the cluster is on hold.
     func warnOfHold() {
-        guard let hold = try? self.problems().first(where: { $0.kind == .onHold }) else { return }
+        let status = try? self.send(EndpointRequest(.status).with(.hostOnly, true))
+        guard let hold = status?.problems.first(where: { $0.kind == .onHold }) else { return }
         Output.error(TerminalSanitizer.sanitize("warning: \(hold.text); see 'holdfast status'"))
     }
 }

@@ -25,6 +25,13 @@ import Testing
         #expect(simulation.violation == nil)
     }
 
+    @Test("C37: A job whose return has failed is not revived beside its first successor")
+    func undoAfterRevertedRename() {
+        var simulation = Simulation(FaultProfile.sets.settings(seed: 7_011_012))
+        simulation.runToEnd()
+        #expect(simulation.violation == nil)
+    }
+
     // The seeds found these bugs:
     // - 47: The voter knew only one other clock, and followed its own, which was behind.
     // - 7: A non-voter knew only the voter's clock, and followed its own, which was behind.

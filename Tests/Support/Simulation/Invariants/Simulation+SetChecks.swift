@@ -2,7 +2,7 @@ import HoldfastControllers
 import HoldfastCore
 import HoldfastRecords
 
-/// What the users of sets expect (I91 to I95).
+/// The expectations of the users of sets (I91 to I95).
 extension Simulation {
     mutating func checkSets() {
         let ledger = self.checker.deployments.ledger
