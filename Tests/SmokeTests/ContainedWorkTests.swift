@@ -63,18 +63,18 @@ struct ContainedWorkTests {
             try cluster.hosts[0].waitUntilResponding()
             try cluster.expectCommand(
                 """
-                cp \(TestPrograms.repository)/Tests/Golden/hazards/* . &&
-                    holdfast init test --from backup && holdfast recover --name test
+                cp \(TestPrograms.repository)/Tests/Golden/releases/1.0.0-rc3/hazards.* . &&
+                    holdfast init test --from hazards.backup && holdfast recover --name test
                 """)
             let first = try cluster.waitUntilRunning("remote")
             func apply(_ edit: String) -> String {
-                "sed '\(edit)' jobs.yaml | holdfast apply - --set hazards --min-healthy-time 0s"
+                "sed '\(edit)' hazards.yaml | holdfast apply - --set hazards --min-healthy-time 0s"
             }
             try cluster.retryUntilSuccess(
                 "holdfast status | grep \"'command': remote, worker@1, worker@2\"")
             try cluster.expectCommand("holdfast status", prints: "network file system: ledger")
-            try cluster.expectCommand("holdfast check jobs.yaml", status: 1)
-            try cluster.expectCommand("holdfast check jobs.yaml --cluster")
+            try cluster.expectCommand("holdfast check hazards.yaml", status: 1)
+            try cluster.expectCommand("holdfast check hazards.yaml --cluster")
             try cluster.expectCommand(apply("") + " | grep -c unchanged | grep -x 6")
             for edit in ["s/remote: {/&description: a, /", "s/app/b/", "s/ledger: {/&nice: 1, /"] {
                 try cluster.expectCommand(apply(edit), status: 65, prints: "cannot accept job")
