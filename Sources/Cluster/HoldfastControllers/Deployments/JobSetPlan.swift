@@ -254,11 +254,15 @@ package struct JobSetPlan: Equatable, Sendable {
 
     /// Refuses to run a job that has the work of an undeclared one-time job, unless that has failed.
     private func repetition(_ request: DeploymentRequest) -> Refusal? {
-        let done = self.leftovers.compactMap { leftover -> (key: Key, spec: JobSpec)? in
-            guard let record = self.records[leftover.key], let spec = record.job?.spec,
-                record.isComplete || record.runsMigration()
-            else { return nil }
-            return (leftover.key, spec)
+        let done = self.leftovers.flatMap { leftover -> [(key: Key, spec: JobSpec)] in
+            guard let record = self.records[leftover.key] else { return [] }
+            // A migration that is due or staged can start before its deletion.
+            let due = [
+                record.shouldRun ? record.job?.spec : nil,
+                record.mark?.isPending == true ? record.mark?.target?.spec : nil,
+            ].filter { $0?.isMigration(hasDependent: false) == true }
+            let begun = record.isComplete || record.runsMigration() ? record.job?.spec : nil
+            return ([begun] + due).compactMap { $0.map { (leftover.key, $0) } }
         }
         // mutant c41WorkIsNotRenamed: false
         let hasDone = !done.isEmpty

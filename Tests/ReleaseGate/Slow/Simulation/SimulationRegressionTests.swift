@@ -25,9 +25,14 @@ import Testing
         #expect(simulation.violation == nil)
     }
 
-    @Test("C37: A job whose return has failed is not revived beside its first successor")
-    func undoAfterRevertedRename() {
-        var simulation = Simulation(FaultProfile.sets.settings(seed: 7_011_012))
+    // The seeds found these bugs:
+    // - 7011012: A job whose return had been reverted was revived beside its first successor.
+    // - 9623492: A migration was renamed just before its first run, and ran under both names.
+    @Test(
+        "Seeds of the sets profile that once failed now pass",
+        arguments: [7_011_012, 9_623_492] as [UInt64])
+    func setSeeds(seed: UInt64) {
+        var simulation = Simulation(FaultProfile.sets.settings(seed: seed))
         simulation.runToEnd()
         #expect(simulation.violation == nil)
     }
