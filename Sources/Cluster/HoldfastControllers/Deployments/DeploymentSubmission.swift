@@ -280,6 +280,14 @@ struct DeploymentSubmission: Sendable {
                 return []
             }
             (refusal, self.prunes) = (plan.refusal, plan.prunes)
+            // Its revert could bring back a job that the plan has not seen, and end before the staging.
+            for (key, record) in plan.records.sorted(by: { $0.key < $1.key })
+            where refusal == nil && record.fence != self.row?.number {
+                guard let owner = survey.ledger[record.fence], owner.isProtected else { continue }
+                self.phase = .reading
+                self.refuse(.inProgress(key, owner))
+                return []
+            }
             if refusal == nil { self.add(plan) }
         }
         self.phase = .reading

@@ -23,8 +23,8 @@ extension EndToEndTests {
             cp $examples/container/Containerfile /bin/busybox ~hello
             install -d -o hello -m 700 /run/hello
             cd ~hello
-            echo 'VOLUME /cache' >> Containerfile
             HOME=/root podman build -q -t localhost/hello .
+            (cat Containerfile; echo 'VOLUME /cache') | HOME=/root podman build -q -t localhost/cache -f - .
             unshare --pid --fork --mount-proc runuser -u hello -- \
                 env XDG_RUNTIME_DIR=/run/hello podman build -q -t localhost/hello .
             printf '%s\\n' '[containers]' 'cgroups="enabled"' '[engine]' \
@@ -224,7 +224,7 @@ extension EndToEndTests {
                         port: 8081
                       tick:
                         user: root
-                        container: {image: localhost/hello, command: [sh, -c, 'echo >/cache/a && exit 3']}
+                        container: {image: localhost/cache, disposable: [/cache], command: [sh, -c, 'echo >/cache/a && exit 3']}
                         schedule: {every: 24h}
                       no-image: {user: hello, container: localhost/missing, restart: never}
                       no-ids: {user: plain, container: localhost/hello, restart: never}

@@ -69,7 +69,7 @@ extension EndToEndTests {
                 try cluster.expectCommand("! holdfast logs worker | grep 'Cannot connect'")
                 let second = try cluster.failOver("beat")
                 try waitForTask(at: second)
-                try cluster.expectCommand("ls /var/lib/shop-beat", at: second, prints: "celerybeat")
+                try cluster.expectCommand("ls /var/cache/shop-beat", at: second, prints: "schedule")
                 try cluster.expectCommand(
                     "grep -rl only-in-the-file h?/data h?/*.log", at: second, status: 1)
             }

@@ -2,7 +2,7 @@ import Glibc
 
 /// The private file systems of one test host, in which a test can add users and install files.
 ///
-/// Changes to /etc, /opt, /root and /var/lib go to memory. /run, /home and Podman's image store
+/// Changes to /etc, /opt, /root, /var/cache and /var/lib go to memory. /run, /home and Podman's image store
 /// begin empty. /srv/shared is the same directory on all hosts.
 final class TestMachine {
     /// The process that keeps the namespaces alive.
@@ -10,7 +10,7 @@ final class TestMachine {
 
     private static let script = """
         mount -t tmpfs -o mode=755 tmpfs /run
-        for path in /etc /opt /root /var/lib; do
+        for path in /etc /opt /root /var/cache /var/lib; do
             mkdir -p /run/.layers$path/upper /run/.layers$path/work
             mount -t overlay overlay $path \
                 -o lowerdir=$path,upperdir=/run/.layers$path/upper,workdir=/run/.layers$path/work
