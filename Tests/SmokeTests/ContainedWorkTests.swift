@@ -58,14 +58,16 @@ struct ContainedWorkTests {
 
     @Test("C42: The jobs that rc3 has stored are refused only when they change")
     func storedJobs() throws {
-        try Cluster.run(Self.options) { cluster in
+        // The release of a restored cluster waits for a lease.
+        try Cluster.run(.init(size: 1, leaseSeconds: 10)) { cluster in
             try cluster.hosts[0].start()
             try cluster.hosts[0].waitUntilResponding()
             try cluster.expectCommand(
                 """
                 cp \(TestPrograms.repository)/Tests/Golden/releases/1.0.0-rc3/hazards.* . &&
-                    holdfast init test --from hazards.backup && holdfast recover --name test
+                    holdfast init test --from hazards.backup
                 """)
+            try cluster.retryUntilSuccess("holdfast recover --name test")
             let first = try cluster.waitUntilRunning("remote")
             func apply(_ edit: String) -> String {
                 "sed '\(edit)' hazards.yaml | holdfast apply - --set hazards --min-healthy-time 0s"
@@ -85,7 +87,7 @@ struct ContainedWorkTests {
                 apply("s/instances: 2/instances: 3/; s/remote: {/&outside_work: allow, /"))
             #expect(try cluster.waitUntilRunning("remote").pid == first.pid)
             for command in ["undo remote", "restart worker@"] {
-                try cluster.expectCommand("holdfast \(command) --min-healthy-time 0s")
+                try cluster.expectCommand("HOLDFAST_MIN_HEALTHY_TIME=0 holdfast \(command)")
             }
             try cluster.expectCommand("! holdfast get remote | grep outside_work")
         }
