@@ -49,7 +49,7 @@ extension DeploymentService {
                 isRollback: request.options.kind == .undo, dropping: dropped,
                 planned: request.isDryRun ? request.sets?.declared ?? [] : [], onFailure: fail
             ) {
-                self.checkLaunches(of: hosts == nil ? [] : jobs, prunes: prunes, asking: hosts) {
+                self.checkLaunches(of: hosts == nil ? [] : jobs, dropping: dropped, prunes: prunes, asking: hosts) {
                     failure in
                     guard !isCancelled else { return }
                     if let failure { fail(failure) } else { cancel = body() }
@@ -100,7 +100,7 @@ extension DeploymentService {
 
     /// Reports a job that no host can launch, if it replaces or follows one that exists (C36).
     private func checkLaunches(
-        of jobs: [(Key, JobSpec)], prunes: Bool, asking hosts: PrerequisiteService?,
+        of jobs: [(Key, JobSpec)], dropping dropped: Set<Key>, prunes: Bool, asking hosts: PrerequisiteService?,
         _ completion: @escaping (APIFailure?) -> Void
     ) {
         let cache = self.node.cache
@@ -138,7 +138,18 @@ extension DeploymentService {
         guard !asked.isEmpty || !stateful.isEmpty, let hosts else { return completion(nil) }
         hosts.check(asked.map { ($0.key, $0.spec) } + stateful, within: Self.surveyTimeout) {
             survey in
+            let inherited = cache.localStates(of: dropped)
             for (key, spec) in stateful {
+                // A network file system on another host does not have the files of a local disk.
+                for name in spec.plan[.state] {
+                    for source in cache.sources(of: name, for: key, inheriting: inherited) {
+                        let found = survey.problems.first { $0.key.text == source.host }?.value
+                        guard let problem = found?[.networkState(name)]?.text else { continue }
+                        let hazard = JobHazard.localState(
+                            of: key, problem + " of \(source.host)", host: source.host)
+                        return completion(APIFailure(hazard))
+                    }
+                }
                 let needs = spec.plan[.state].map(Prerequisite.networkState)
                 guard let problem = survey.commonProblem(with: needs, of: spec) else { continue }
                 let host = cache.lastHost(of: key)?.text

@@ -70,20 +70,13 @@ extension ClusterCache {
         return hazard.map(APIFailure.init)
     }
 
-    /// Returns the present and staged definitions as they would be after a request.
+    /// Returns the definitions that could share something on a host, as they would be after a request.
     private func jobs(with submitted: [(Key, JobSpec)], without dropped: Set<Key>)
         -> [(Key, JobSpec)]
     {
-        let replaced = dropped.union(submitted.map(\.0))
-        return submitted
-            + self.keys.compactMap { key, cached in
-                let record = cached.record
-                let staged = record.mark?.isPending == true ? record.mark?.target?.spec : nil
-                guard let spec = staged ?? (record.canRun ? record.job?.spec : nil),
-                    !replaced.contains(key)
-                else { return nil }
-                return (key, spec)
-            }
+        submitted
+            + self.hostResourceKeys.subtracting(dropped).subtracting(submitted.map(\.0)).sorted()
+            .compactMap { key in self.keys[key]?.record.upcomingSpec.map { (key, $0) } }
     }
 
     /// Returns the host on which a job runs or has last run.
@@ -97,32 +90,43 @@ extension ClusterCache {
     /// That state can also be a dropped job's, as in a rename.
     private func abandonedState(of jobs: [(Key, JobSpec)], dropping dropped: Set<Key>) -> JobHazard?
     {
-        let inherited = dropped.sorted().compactMap(self.localState)
+        let inherited = self.localStates(of: dropped)
         for (key, spec) in jobs where !spec.plan[.state].isEmpty && !spec.hasMovableState {
-            let own = self.localState(of: key).map { [$0] } ?? []
             let pin = spec.placement.requiredHosts[0]
             for name in spec.plan[.state] {
-                let sources = (self.keys[key]?.record.job == nil ? inherited : own).filter {
-                    $0.names.contains(name)
-                }
+                let sources = self.sources(of: name, for: key, inheriting: inherited)
                 guard let source = sources.first, !sources.contains(where: { $0.host == pin })
                 else {
                     continue
                 }
+                let end =
+                    source.key == key
+                    ? "'holdfast stop \(shell: key)', copy the directory, apply the file and start the job"
+                    : "'holdfast delete \(shell: source.key)', copy the directory and apply the file"
                 return JobHazard(
                     key: key, field: .hosts,
                     problem:
                         "its 'state_directory' '\(name)' is on \(source.host), and does not move to \(pin)",
-                    remedy:
-                        "pin it to \(source.host); or run 'holdfast stop \(shell: source.key)', copy the "
-                        + "directory, apply the file and start the job")
+                    remedy: "pin it to \(source.host); or run " + end)
             }
         }
         return nil
     }
 
+    /// The state directories of a job, and the host that has them.
+    typealias LocalState = (key: Key, names: [String], host: String)
+
+    func localStates(of keys: Set<Key>) -> [LocalState] { keys.sorted().compactMap(self.localState) }
+
+    /// Returns where a state directory is today: with the job itself, or for a new one, with dropped jobs.
+    func sources(of name: String, for key: Key, inheriting inherited: [LocalState]) -> [LocalState] {
+        (self.keys[key]?.record.job == nil ? inherited : self.localStates(of: [key])).filter {
+            $0.names.contains(name)
+        }
+    }
+
     /// Returns the state directories of a declared job that nobody has stopped, and the host that has them.
-    private func localState(of key: Key) -> (key: Key, names: [String], host: String)? {
+    private func localState(of key: Key) -> LocalState? {
         guard let job = self.keys[key]?.record.job, !job.isTransient, !job.isStoppedByUser,
             !job.spec.plan[.state].isEmpty
         else { return nil }

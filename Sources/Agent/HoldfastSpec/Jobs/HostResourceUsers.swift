@@ -18,7 +18,7 @@ struct HostResourceUsers {
     private var users: [Resource: [User]] = [:]
 
     init(_ jobs: [(Key, JobSpec)]) {
-        for (key, spec) in jobs where Self.isUser(key, spec) {
+        for (key, spec) in jobs where spec.usesHostResource {
             var resources = spec.plan[.runtime].flatMap { name in
                 [.directory(name)] + Self.parents(of: name).map(Resource.parentOfDirectory)
             }
@@ -28,13 +28,9 @@ struct HostResourceUsers {
         }
     }
 
-    static func isUser(_ key: Key, _ spec: JobSpec) -> Bool {
-        spec.number != nil || !spec.plan[.runtime].isEmpty
-    }
-
     /// Returns the hazard of a job that shares something with another one.
     func conflict(of key: Key, _ spec: JobSpec) -> JobHazard? {
-        guard Self.isUser(key, spec) else { return nil }
+        guard spec.usesHostResource else { return nil }
         let hosts = spec.placement.requiredHosts
         func rival(for resource: Resource) -> Key? {
             self.users[resource]?.first {

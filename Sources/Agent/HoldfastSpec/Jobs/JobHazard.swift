@@ -24,7 +24,7 @@ package struct JobHazard: Hashable, Sendable {
     package static func find(
         in jobs: [(Key, JobSpec)], beside others: @autoclosure () -> [(Key, JobSpec)] = []
     ) -> [JobHazard] {
-        let mayConflict = jobs.contains(where: HostResourceUsers.isUser)
+        let mayConflict = jobs.contains(where: \.1.usesHostResource)
         let users = HostResourceUsers(mayConflict ? others() + jobs : [])
         return jobs.compactMap { key, spec in
             Self.outsideWork(of: key, spec) ?? Self.lastingAddress(of: key, spec)

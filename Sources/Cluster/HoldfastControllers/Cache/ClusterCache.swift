@@ -28,6 +28,8 @@ package struct ClusterCache: Sendable {
     package private(set) var calendars = SortedMap<Key, TickCalendar>()
     /// The keys of the jobs that receive a host number from a sequence.
     package private(set) var numberedKeys: Set<Key> = []
+    /// The keys whose present or staged definition has a number or a runtime directory.
+    package private(set) var hostResourceKeys: Set<Key> = []
     /// The published port of each job that has a listener.
     package private(set) var ports: [Key: PublishedPort] = [:]
     /// The jobs that reserve each port number and socket name, of which a race can leave several.
@@ -102,6 +104,11 @@ package struct ClusterCache: Sendable {
             }
             if cached?.record.isEmpty == true { self.keyTombstoneCount -= 1 }
             if now.record.isEmpty { self.keyTombstoneCount += 1 }
+            if now.record.upcomingSpec?.usesHostResource == true {
+                self.hostResourceKeys.insert(key)
+            } else if !self.hostResourceKeys.isEmpty {
+                self.hostResourceKeys.remove(key)
+            }
             // Most changes leave the specification alone, and then share it with the cached record.
             guard cached?.record.job != now.record.job else { return }
             let spec = now.record.job?.spec
@@ -217,6 +224,7 @@ package struct ClusterCache: Sendable {
                 (self.keys[key], self.addresses[key]) = (nil, nil)
                 self.queueKeys.remove(key)
                 self.numberedKeys.remove(key)
+                self.hostResourceKeys.remove(key)
                 self.collectedCount += 1
             }
         }

@@ -125,6 +125,12 @@ extension KeyRecord {
     /// Whether a tick or a manual run is in progress, which a deployment lets finish (C41).
     package var runsTick: Bool { self.isScheduled && self.holder != nil && self.shouldRun }
 
+    /// The staged definition, or else the present one if it can still run.
+    package var upcomingSpec: JobSpec? {
+        let staged = self.mark?.isPending == true ? self.mark?.target?.spec : nil
+        return staged ?? (self.canRun ? self.job?.spec : nil)
+    }
+
     /// Whether the job has a process or can get one, unlike a queue or a job that has finished.
     package var canRun: Bool {
         guard let spec = self.job?.spec else { return self.awaitsCreation }

@@ -46,6 +46,9 @@ extension JobSpec {
         self.placement.requiredHosts.count != 1 && !self.plan[.state].isEmpty
     }
 
+    /// Whether the job has a number or a runtime directory, which it could share with another one.
+    package var usesHostResource: Bool { self.number != nil || !self.plan[.runtime].isEmpty }
+
     // MARK: The stored form
 
     /// The success codes, with three flags in the number of repetitions or in the order.

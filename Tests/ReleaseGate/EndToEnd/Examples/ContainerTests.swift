@@ -24,9 +24,10 @@ extension EndToEndTests {
             install -d -o hello -m 700 /run/hello
             cd ~hello
             HOME=/root podman build -q -t localhost/hello .
-            (cat Containerfile; echo 'VOLUME /cache') | HOME=/root podman build -q -t localhost/cache -f - .
-            unshare --pid --fork --mount-proc runuser -u hello -- \
-                env XDG_RUNTIME_DIR=/run/hello podman build -q -t localhost/hello .
+            (cat Containerfile; echo 'VOLUME /cache') > Cachefile
+            HOME=/root podman build -q -t localhost/cache -f Cachefile .
+            unshare --pid --fork --mount-proc runuser -u hello -- env XDG_RUNTIME_DIR=/run/hello sh -c \
+                'podman build -q -t localhost/hello . && podman build -q -t localhost/cache -f Cachefile .'
             printf '%s\\n' '[containers]' 'cgroups="enabled"' '[engine]' \
                 'cgroup_manager="systemd"' remote=true > /etc/containers/containers.conf
             """
@@ -226,6 +227,7 @@ extension EndToEndTests {
                         user: root
                         container: {image: localhost/cache, disposable: [/cache], command: [sh, -c, 'echo >/cache/a && exit 3']}
                         schedule: {every: 24h}
+                      no-mount: {user: hello, container: localhost/cache, restart: never}
                       no-image: {user: hello, container: localhost/missing, restart: never}
                       no-ids: {user: plain, container: localhost/hello, restart: never}
                       no-home: {container: localhost/hello, restart: never}
@@ -257,7 +259,7 @@ extension EndToEndTests {
                 try cluster.retryUntilSuccess(
                     "holdfast history tick | grep -E 'exit.* 3'", within: 20)
                 for (key, text) in [
-                    ("no-image", "has no image localhost/missing"),
+                    ("no-image", "has no image localhost/missing"), ("no-mount", "VOLUME /cache"),
                     ("no-ids", "usermod --add-subuids"), ("no-home", "no writable home"),
                 ] {
                     try cluster.expectCommand(
