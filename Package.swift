@@ -143,7 +143,7 @@ let package = Package(
             ]),
         cModule("Consensus/CHoldfastStorage"),
         systemLibrary("Consensus/CSQLite", pkgConfig: "sqlite3", apt: "libsqlite3-dev"),
-        module("Consensus/HoldfastEngine"),
+        module("Consensus/HoldfastEngine", ["HoldfastCore", "HoldfastSystem", system]),
         module("Consensus/HoldfastStoreSettings", ["HoldfastAddresses"]),
         module(
             "Consensus/HoldfastPostgreSQL",
@@ -200,6 +200,7 @@ let package = Package(
             [
                 "CCap", "CYAML", "HoldfastAddresses", "HoldfastAPI", "HoldfastCalendar",
                 "HoldfastCore", "HoldfastJSON", "HoldfastLinux", "HoldfastRecords",
+                "HoldfastRunCore",
                 "HoldfastSessions", "HoldfastShell", "HoldfastStoreSettings", "HoldfastSystem",
                 system,
             ]),

@@ -56,7 +56,7 @@ package struct Invitation: Hashable, Sendable {
 
     /// An error that explains why a string is not a valid invitation.
     package enum ParseError: Error, Hashable, Sendable {
-        /// The string lacks the `hf1-` prefix or is too long to be an invitation.
+        /// The string lacks the `hf1-` prefix.
         case notAnInvitation
         /// The string has the invitation prefix, but is truncated or altered.
         case mistyped
@@ -73,18 +73,35 @@ package struct Invitation: Hashable, Sendable {
         }
     }
 
-    /// Parses the text form of an invitation, ignoring whitespace and case.
+    /// Finds an invitation in a text, ignoring whitespace and case.
+    ///
+    /// Its checksum tells where it ends, so it may be wrapped, quoted or part of a message.
     ///
     /// - Throws: `ParseError` if the prefix, the encoding or the checksum is wrong.
     package init(_ text: String) throws(ParseError) {
-        let letters = text.lowercased().filter { !$0.isWhitespace }
-        guard letters.hasPrefix(Self.textPrefix), letters.utf8.count <= 2048 else {
-            throw .notAnInvitation
+        let text = text.prefix(Self.searchedLength).lowercased()
+        let starts = text.indices.filter { text[$0...].hasPrefix(Self.textPrefix) }
+        guard !starts.isEmpty else { throw .notAnInvitation }
+        for start in starts {
+            var letters = ""
+            let words = text[start...].dropFirst(Self.textPrefix.count).prefix {
+                $0.isWhitespace || $0.isLetter || $0.isNumber
+            }
+            for word in words.split(whereSeparator: \.isWhitespace) {
+                letters += word
+                guard letters.utf8.count <= 2048 else { break }
+                guard let invitation = try? Self(letters: letters) else { continue }
+                self = invitation
+                return
+            }
         }
-        guard let bytes = Base32.decode(letters.dropFirst(Self.textPrefix.count)), bytes.count > 4
-        else {
-            throw .mistyped
-        }
+        throw .mistyped
+    }
+
+    private static let searchedLength = 8192
+
+    private init(letters: String) throws(ParseError) {
+        guard let bytes = Base32.decode(letters[...]), bytes.count > 4 else { throw .mistyped }
         do {
             var input = ByteReader(Array(bytes.suffix(4)))
             let checksum: UInt32 = try input.integer()

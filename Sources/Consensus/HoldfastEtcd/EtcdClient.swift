@@ -167,15 +167,14 @@ package final class EtcdClient: StoreClient {
         self.token = nil
         guard let user = self.settings.user, let path = self.settings.passwordFile else { return }
         if let last = self.loginFailure, last.until > .now() { throw last.failure }
-        var password: [UInt8]
+        let password: String
         do {
-            password = try EtcdConnection.read(path, of: "password_file")
+            password = try PasswordFile.read(path, engine: "etcd")
         } catch {
             throw Failure(error: error)
         }
-        while password.last == 0x0A || password.last == 0x0D { password.removeLast() }
         let login = JSON.object(omittingNil: [
-            "name": .string(user), "password": .string(String(decoding: password, as: UTF8.self)),
+            "name": .string(user), "password": .string(password),
         ])
         do {
             let body = String(decoding: login.serialized(), as: UTF8.self)

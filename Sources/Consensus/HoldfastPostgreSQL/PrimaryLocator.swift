@@ -201,16 +201,9 @@ final class PrimaryLocator: Sendable {
     private func readPassword() throws(Failure) -> String? {
         guard let path = self.passwordFile else { return nil }
         do {
-            let bytes = try FileDescriptor.withFile(path, .readOnly, .nonBlocking) {
-                try $0.read(upTo: 4096)
-            }
-            return String(decoding: bytes.prefix { $0 != 0x0A && $0 != 0x0D }, as: UTF8.self)
+            return try PasswordFile.read(path, engine: "postgresql")
         } catch {
-            throw Failure(
-                error: StoreError(
-                    "cannot read \(path): \(error.fragment)",
-                    advice: "correct 'engine.postgresql.password_file', or let the agent's user "
-                        + "read the file"))
+            throw Failure(error: error)
         }
     }
 }

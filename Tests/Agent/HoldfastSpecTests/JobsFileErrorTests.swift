@@ -103,9 +103,13 @@ struct JobsFileErrorTests {
     @Test("Invalid UTF-8 is reported with its position")
     func invalidUTF8() {
         let latin1 = Array("version: 1\n# é".utf8) + [0xE9, 0x0A]
-        #expect(parseErrors(bytes: latin1) == ["f:2:4: invalid UTF-8"])
-        #expect(parseErrors(bytes: [0xFF, 0xFE, 0x61, 0x00]) == ["f:1:1: invalid UTF-8"])
-        #expect(parseErrors(bytes: [0x61, 0xC3]) == ["f:1:2: invalid UTF-8"])
+        #expect(parseErrors(bytes: latin1) == ["f:2:4: invalid UTF-8; save the text as UTF-8"])
+        #expect(
+            parseErrors(bytes: [0xFF, 0xFE, 0x61, 0x00]) == [
+                "f:1:1: the text is UTF-16; save it as UTF-8"
+            ])
+        #expect(
+            parseErrors(bytes: [0x61, 0xC3]) == ["f:1:2: invalid UTF-8; save the text as UTF-8"])
     }
 
     @Test(

@@ -45,6 +45,18 @@ struct InvitationTests {
         #expect(throws: Invitation.ParseError.notAnInvitation) { try Invitation(text) }
     }
 
+    @Test("An invitation is found in the message that it was copied with")
+    func surroundingText() throws {
+        var random = SeededRandom(seed: 1)
+        let invitation = Invitation(using: &random)
+        let wrapped = invitation.text.prefix(20) + "\r\n" + invitation.text.dropFirst(20)
+        for text in [
+            "\u{FEFF}\(invitation.text)", "Use hf1-…: \"\(wrapped)\".", "\(wrapped) is valid",
+        ] {
+            #expect(try Invitation(text) == invitation)
+        }
+    }
+
     @Test("An address that is too long for an invitation is omitted", arguments: [7, 7411])
     func longAddress(port: UInt16) throws {
         let label = String(repeating: "x", count: 63)

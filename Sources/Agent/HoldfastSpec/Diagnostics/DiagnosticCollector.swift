@@ -60,7 +60,9 @@ func quoted(_ text: String, atMost limit: Int = 60) -> String {
         switch scalar.value {
         case 0x0A: result += "\\n"
         case 0x09: result += "\\t"
-        case 0...0x1F, 0x7F...0x9F, 0x2028, 0x2029, 0x202A...0x202E, 0x2066...0x2069:
+        // Controls, and characters that look like a space or like nothing.
+        case 0...0x1F, 0x7F...0xA0, 0xAD, 0x2000...0x200B, 0x2028...0x202F, 0x205F...0x2069, 0x3000,
+            0xFEFF:
             result += "\\u{\(String(scalar.value, radix: 16))}"
         default: result.unicodeScalars.append(scalar)
         }

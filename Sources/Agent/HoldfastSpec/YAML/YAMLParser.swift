@@ -21,49 +21,39 @@ struct YAMLParser {
         _ diagnostics: inout DiagnosticCollector
     ) -> YAMLNode? {
         do throws(YAMLSyntaxError) {
-            let bytes = bytes.starts(with: Self.byteOrderMark) ? bytes.dropFirst(3) : bytes[...]
-            try Self.checkBytes(bytes)
-            return try Self.parseBytes(bytes, suggestedFirstLine: firstLine)
+            return try Self.parseBytes(Self.text(of: bytes), suggestedFirstLine: firstLine)
         } catch {
             diagnostics.report(error.position, error.message)
             return nil
         }
     }
 
-    /// The UTF-8 byte order mark, which some editors add to a file and the parser skips.
-    private static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
-
-    private static func checkBytes(_ bytes: ArraySlice<UInt8>) throws(YAMLSyntaxError) {
-        let start = SourcePosition(line: 1, column: 1)
+    /// Returns the file's text as UTF-8, if it is within the limits.
+    private static func text(of bytes: [UInt8]) throws(YAMLSyntaxError) -> [UInt8] {
         guard bytes.count <= Limits.specFileBytes else {
             throw YAMLSyntaxError(
-                position: start,
+                position: SourcePosition(line: 1, column: 1),
                 message: "the file is larger than \(Limits.specFileBytes / 1_048_576) MiB")
         }
-        var position = start
-        var directives = 0
-        var parser = Unicode.UTF8.ForwardParser()
-        var iterator = bytes.makeIterator()
-        while true {
-            switch parser.parseScalar(from: &iterator) {
-            case .emptyInput: return
-            case .error: throw YAMLSyntaxError(position: position, message: "invalid UTF-8")
-            case .valid(let scalar):
-                if position.column == 1, scalar.first == 0x25 { directives += 1 }
-                position.column += 1
-                if scalar.first == 0x0A {
-                    position = SourcePosition(line: position.line + 1, column: 1)
-                }
-            }
-            guard directives <= Limits.yamlDirectiveCount else {
-                throw YAMLSyntaxError(
-                    position: position, message: "too many lines that begin with '%'")
-            }
+        let file = UserText(bytes)
+        if let problem = file.problem {
+            throw YAMLSyntaxError(
+                position: SourcePosition(line: problem.line, column: problem.column),
+                message: problem.message)
         }
+        let text = Array(file.text.utf8)
+        let directives = text.split(separator: 0x0A, omittingEmptySubsequences: false).enumerated()
+            .filter { $0.element.first == UInt8(ascii: "%") }
+        if let excess = directives.dropFirst(Limits.yamlDirectiveCount).first {
+            throw YAMLSyntaxError(
+                position: SourcePosition(line: excess.offset + 1, column: 2),
+                message: "too many lines that begin with '%'")
+        }
+        return text
     }
 
     private static func parseBytes(
-        _ bytes: ArraySlice<UInt8>, suggestedFirstLine firstLine: String
+        _ bytes: [UInt8], suggestedFirstLine firstLine: String
     ) throws(YAMLSyntaxError) -> YAMLNode {
         // The closure returns a `Result` because a typed throw would lose its type in
         // `withUnsafeBufferPointer`.

@@ -119,7 +119,8 @@ enum InvitationInput {
     ///
     /// - Throws: `CommandFailure` if the file is unreadable or does not contain a valid invitation.
     static func read(_ path: String) throws -> Invitation {
-        try Self.parse(String(decoding: try InputFile.read(path), as: UTF8.self))
+        let file = UserText(try InputFile.read(path))
+        return try Self.parse(file.text, problem: file.problem)
     }
 
     /// Prompts for an invitation, or reads it from standard input if there is no terminal.
@@ -128,12 +129,13 @@ enum InvitationInput {
         return try Self.parse(Output.prompt("Invitation (from 'holdfast invite')") ?? "")
     }
 
-    private static func parse(_ text: String) throws -> Invitation {
+    private static func parse(_ text: String, problem: UserText.Problem? = nil) throws -> Invitation
+    {
         do throws(Invitation.ParseError) {
             return try Invitation(text)
         } catch {
             throw CommandFailure(
-                summary: "invalid invitation", why: error.reason,
+                summary: "invalid invitation", why: problem?.message ?? error.reason,
                 next: "copy the whole invitation, or run 'holdfast invite' on a cluster "
                     + "member for a new one",
                 exitStatus: .notPermitted)

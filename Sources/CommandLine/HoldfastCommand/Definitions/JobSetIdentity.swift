@@ -1,5 +1,6 @@
 internal import FoundationEssentials
 internal import Glibc
+internal import HoldfastCore
 
 /// Names the sets of jobs files, so that a file has the same name wherever it is applied from.
 ///
@@ -31,7 +32,7 @@ package enum JobSetIdentity {
     /// The `git` program is not used. It may be missing, and it refuses another user's repository.
     private static func origin(ofWorkTree root: String) -> String? {
         func text(_ path: String) -> String? {
-            (try? InputFile.read(path, limit: 1 << 20)).map { String(decoding: $0, as: UTF8.self) }
+            (try? InputFile.read(path, limit: 1 << 20)).map { UserText($0).text }
         }
         func resolve(_ path: some StringProtocol, in directory: String) -> String {
             (path.hasPrefix("/") ? "" : directory) + path.prefix { !$0.isNewline } + "/"

@@ -1,3 +1,5 @@
+internal import HoldfastCore
+
 /// An input file, split into lines.
 struct InputText {
     static let standardInputName = "(standard input)"
@@ -5,6 +7,7 @@ struct InputText {
     /// The path, or `nil` for standard input.
     var path: String?
     var lines: [InputLine]
+    var problem: UserText.Problem?
 
     /// A position that stands for the whole file.
     var whole: InputLine { InputLine(file: self.path ?? Self.standardInputName) }
@@ -13,15 +16,13 @@ struct InputText {
     ///
     /// Invalid UTF-8 becomes U+FFFD, and `ImportValidator` rejects fields with that character.
     init(_ input: JobImporter.Input) {
-        let hasByteOrderMark = input.file.bytes.starts(with: [0xEF, 0xBB, 0xBF])
-        self.path = input.path
-        self.lines = input.file.bytes.dropFirst(hasByteOrderMark ? 3 : 0)
-            .split(separator: 0x0A, omittingEmptySubsequences: false).enumerated()
-            .map { index, bytes in
+        let file = UserText(input.file.bytes)
+        (self.path, self.problem) = (input.path, file.problem)
+        self.lines = file.text.utf8.split(separator: 0x0A, omittingEmptySubsequences: false)
+            .enumerated().map { index, bytes in
                 InputLine(
                     file: input.path ?? Self.standardInputName, number: index + 1,
-                    text: String(
-                        decoding: bytes.dropLast(bytes.last == 0x0D ? 1 : 0), as: UTF8.self))
+                    text: String(decoding: bytes, as: UTF8.self))
             }
     }
 
