@@ -22,6 +22,7 @@ final class ImportContext {
     /// The template names that would capture a job such as `db@main` as their instance.
     private var instantiatedTemplates: Set<String> = []
     private var openedPaths: Set<String> = []
+    private var environmentPaths: Set<String> = []
     /// The users other than root who control each open file: its owners, and those of the file that
     /// refers to it.
     private var authors: [String: [String]] = [:]
@@ -83,11 +84,16 @@ final class ImportContext {
                     + "Import it in parts.")
             return nil
         }
+        let file = InputText(input)
+        if let problem = file.problem, problem.kind != .invalidUTF8 {
+            self.warn(whole, "The file was not imported, because \(problem.message).")
+            return nil
+        }
         guard !input.file.bytes.contains(where: { $0 <= 1 }) else {
             self.warn(whole, "The file was not imported, because it is not text. Check its path.")
             return nil
         }
-        return InputText(input)
+        return file
     }
 
     /// Reads a file that `referrer` leads to, with the rights of the authors of that line.
@@ -115,6 +121,27 @@ final class ImportContext {
                 InputLine(file: path),
                 "The file cannot be read: \(error.fragment). Fix that, and import again.")
             return nil
+        }
+    }
+
+    /// Reads a file that becomes an `env_file`, and warns of each line with which no job would start.
+    ///
+    /// - Returns: The variables, or `nil` if the file cannot be read.
+    func variables(in path: String, from referrer: InputLine) -> [EnvironmentFileContents.Variable]?
+    {
+        guard let bytes = try? self.read(path, from: referrer).bytes else { return nil }
+        let isNew = self.environmentPaths.insert(path).inserted
+        do {
+            let contents = try EnvironmentFileContents(bytes)
+            for unclear in isNew ? contents.unclearLines : [] {
+                self.warn(
+                    InputLine(file: path, number: unclear.line),
+                    "No job starts with this line in its 'env_file': \(unclear.reason).")
+            }
+            return contents.variables
+        } catch {
+            if isNew { self.warn(InputLine(file: path), "The file \(error.message). Correct it.") }
+            return []
         }
     }
 

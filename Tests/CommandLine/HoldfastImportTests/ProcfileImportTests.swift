@@ -30,12 +30,13 @@ struct ProcfileImportTests {
             """)
     }
 
-    @Test("A line of .env that would be misread gets a warning without its value")
+    @Test("A line of .env that is unclear gets a warning without its value")
     func environmentSyntax() throws {
         let fixture = try ImportFixture(
-            .procfile, ["Procfile": "worker: b"], others: [".env": "A=hunter2 # comment"])
+            .procfile, ["Procfile": "worker: b"],
+            others: [".env": "export A=1 # comment\nB=hunter2\\x"])
         #expect(fixture.result.warningCount == 1)
-        #expect(fixture.text.contains("/.env:1: A=...") && !fixture.text.contains("hunter2"))
+        #expect(fixture.text.contains("/.env:2") && !fixture.text.contains("hunter2"))
     }
 
     @Test("An entry that may be a one-time command neither starts by itself nor repeats")

@@ -5,22 +5,6 @@ import Testing
 
 @Suite("The runner's inputs")
 struct RunnerInputTests {
-    private static let file = #"""
-        # comment
-        ; comment
-          A = plain  text\#u{20}\#t
-        B='one\n
-        two'
-        C="a\"b\$c\d" 'e' f
-        D=x\
-        y\\#u{20}
-        export E=1
-        HOLDFAST_TOKEN=1
-        nothing
-        F=$A # kept
-        G=
-        """#
-
     private static var plan: RunnerPlan {
         var job = RunPlan()
         job.ready = ReadinessCheck(probe: .http(path: "/", port: 1), after: .seconds(1))
@@ -29,22 +13,6 @@ struct RunnerInputTests {
         (plan.listener, plan.proxyGroupIDs, plan.userName) = (.socket("/s"), [1, 2], "app")
         plan.extraPorts = [.init(number: 9090, hasProxyHeader: true)]
         return plan
-    }
-
-    @Test("An environment file has systemd's syntax")
-    func environmentFile() throws {
-        let contents = try EnvironmentFileContents(Array(Self.file.utf8))
-        #expect(
-            contents.variables.map(\.entry) == [
-                "A=plain  text", "B=one\\n\ntwo", "C=a\"b$c\\def", "D=xy ", "F=$A # kept", "G=",
-            ])
-        #expect(contents.ignoredLines == [9, 10, 11])
-        #expect(throws: RunStepFailure("has a value on line 2 that is not UTF-8 text")) {
-            try EnvironmentFileContents(Array("A=1\r\nSECRET=a\0b".utf8))
-        }
-        #expect(throws: RunStepFailure("has a quote on line 2 that is never closed")) {
-            try EnvironmentFileContents(Array("A='1'\nB=\"open\\\"\nC=2".utf8))
-        }
     }
 
     @Test("A file replaces only the defaults, and a root hook gets only trusted files")
@@ -127,7 +95,8 @@ struct RunnerInputTests {
             if let plan = try? RunnerPlan(bytes: Self.plan.bytes.mutated(using: &random)) {
                 #expect(try RunnerPlan(bytes: plan.bytes) == plan)
             }
-            _ = try? EnvironmentFileContents(Array(Self.file.utf8).mutated(using: &random))
+            _ = try? EnvironmentFileContents(
+                Array(EnvironmentFileTests.file.utf8).mutated(using: &random))
             _ = SdNotifyMessage(message.mutated(using: &random))
         }
     }

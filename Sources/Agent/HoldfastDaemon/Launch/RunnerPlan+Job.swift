@@ -49,6 +49,7 @@ extension RunnerPlan {
         self.successCodes = spec.successCodes
         self.startsInStateDirectory = spec.directory == nil
         self.needsNetworkState = spec.isStrict && spec.hasMovableState
+        self.refusesUnclearVariables = spec.isStrict && !spec.plan.environmentFiles.isEmpty
         self.userName = account.name
         self.userRuntimeDirectory = Self.path(in: "XDG_RUNTIME_DIR") ?? ""
         self.userStateDirectory =

@@ -2,6 +2,7 @@ internal import Glibc
 internal import HoldfastCore
 internal import HoldfastLinux
 internal import HoldfastRecords
+internal import HoldfastRunCore
 internal import HoldfastSystem
 internal import SystemPackage
 
@@ -17,6 +18,7 @@ package enum HostPrerequisiteCheck {
     package static func checkOnThisHost(_ file: JobsFile) -> [Diagnostic] {
         var diagnostics = DiagnosticCollector(file: file.file)
         var problems: [Prerequisite: String?] = [:]
+        var fileProblems: [String: String?] = [:]
         for job in file.jobs {
             diagnostics.file = job.file
             for use in job.spec.admitted(over: nil).prerequisites {
@@ -31,8 +33,37 @@ package enum HostPrerequisiteCheck {
                 }
                 diagnostics.report(job.sourcePosition(of: use.field), problem)
             }
+            for path in job.spec.plan.environmentFiles.map(\.path) {
+                let problem = fileProblems[path] ?? Self.problem(inEnvironmentFile: path)
+                fileProblems[path] = .some(problem)
+                guard let problem else { continue }
+                diagnostics.report(
+                    job.sourcePosition(of: .envFile),
+                    "the env_file \(quoted(path, atMost: 300)) \(problem)")
+            }
         }
         return diagnostics.sortedErrors()
+    }
+
+    /// Returns the paths of the `env_file`s that exist, but that this process may not read.
+    package static func unreadableEnvironmentFiles(of file: JobsFile) -> [String] {
+        Set(file.jobs.flatMap { $0.spec.plan.environmentFiles.map(\.path) })
+            .filter { access($0, R_OK) != 0 && errno == EACCES }.sorted()
+    }
+
+    /// Returns why a strict job would not start with an `env_file` that this process can read.
+    private static func problem(inEnvironmentFile path: String) -> String? {
+        let limit = EnvironmentFileContents.byteLimit
+        let bytes = try? FileDescriptor.withFile(path, .readOnly, .nonBlocking) {
+            try $0.read(upTo: limit + 1)
+        }
+        guard let bytes else { return nil }
+        guard bytes.count <= limit else { return "is larger than \(limit / 1024) KiB" }
+        do {
+            return try EnvironmentFileContents(bytes).unclearLines.first?.predicate
+        } catch {
+            return error.message
+        }
     }
 
     /// Returns why this host lacks a prerequisite, or `nil` if it has it or that is unknown.

@@ -127,6 +127,11 @@ struct CheckCommand: ParsableCommand {
         for problem in hostProblems {
             Output.error(self.local ? "\(problem)" : "\(problem) (note; an error with --local)")
         }
+        for path in self.local ? HostPrerequisiteCheck.unreadableEnvironmentFiles(of: jobs) : [] {
+            Output.error(
+                "note: the lines of \(TerminalSanitizer.sanitize(path)) were not checked, because you may not read it"
+            )
+        }
         if !hazards.isEmpty || self.local && !hostProblems.isEmpty
             || report?.missing.isEmpty == false
         {

@@ -210,6 +210,7 @@ struct CrontabConverter {
         if let path = self.context.host.cronEnvironmentFile,
             self.context.host.variables(in: path).contains(where: { $0.name != "PATH" })
         {
+            _ = self.context.variables(in: path, from: InputLine(file: path))
             job.set("env_file", path, InputLine(file: path), remark: "as in cron")
         }
         guard let (recipients, line) = self.variables["MAILTO"], !recipients.isEmpty else { return }

@@ -1,3 +1,5 @@
+internal import HoldfastRunCore
+
 /// Converts a Procfile to one job for each process type.
 enum ProcfileConverter {
     /// The port of `web` in foreman and `heroku local`.
@@ -10,7 +12,14 @@ enum ProcfileConverter {
         let directory = context.host.absolute(file.path?.directoryName ?? ".")
         let environmentPath = context.host.absolute(".env", in: directory)
         let environment = context.host.exists(environmentPath) ? environmentPath : nil
-        if let environment { Self.checkEnvironment(at: environment, of: file, context) }
+        if let environment,
+            let port = context.variables(in: environment, from: file.whole)?
+                .last(where: { $0.name == "PORT" })
+        {
+            context.note(
+                InputLine(file: environment, number: port.line, text: "PORT=..."),
+                "Holdfast sets PORT for 'web'. Put the port for clients in 'port'.")
+        }
 
         let owner =
             context.authors(of: file.whole).first
@@ -94,28 +103,6 @@ enum ProcfileConverter {
             let name = String(utf8: text.utf8.prefix(while: \.isWordByte))
             return name.isVariableName && !"PORT PATH HOME USER PWD".words.contains(name)
                 && !text.hasPrefix(name + ":-") && !command.contains(name + "=")
-        }
-    }
-
-    /// Warns of each line of a `.env` file that `env_file` reads differently, without its value.
-    private static func checkEnvironment(
-        at path: String, of file: InputText, _ context: ImportContext
-    ) {
-        for var line in context.open(path: path, from: file.whole)?.contentLines ?? [] {
-            guard let (name, value) = line.text.trimmed.cut(at: "=") else { continue }
-            let isQuoted = value.trimmed.unquoted != value.trimmed
-            line.text = name.words.allSatisfy(\.isVariableName) ? name + "=..." : ""
-            if name.hasPrefix("export ") || value.contains("${")
-                || (isQuoted ? value.contains("\\n") : value.contains(" #"))
-            {
-                context.warn(
-                    line,
-                    "'env_file' does not support 'export', '${NAME}', '\\n' or a comment after "
-                        + "a value. Write the line as NAME=value.")
-            } else if name == "PORT" {
-                context.note(
-                    line, "Holdfast sets PORT for 'web'. Put the port for clients in 'port'.")
-            }
         }
     }
 }

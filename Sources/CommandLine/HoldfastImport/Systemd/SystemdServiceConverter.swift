@@ -261,7 +261,7 @@ final class SystemdServiceConverter {
             }
             paths.append(value)
             self.job.set("env_file", paths.count == 1 ? .text(value) : .list(paths), directive.line)
-            guard let bytes = try? self.context.read(path, from: directive.line).bytes else {
+            guard let variables = self.context.variables(in: path, from: directive.line) else {
                 self.hasUnknownVariables = true
                 guard self.context.host.exists(path), self.unit.peek("Service.Environment") != nil
                 else { return }
@@ -269,13 +269,14 @@ final class SystemdServiceConverter {
                     "The file cannot be read, so variables that it overrides may remain in 'env'. "
                         + "Import again as root.")
             }
-            guard let contents = try? EnvironmentFileContents(bytes) else {
-                throw UnconvertibleValue(
-                    "The file is not text, has an open quote, or has too many variables. Correct it."
-                )
-            }
-            for variable in contents.variables {
+            for variable in variables {
                 self.fileVariables[variable.name] = variable.value
+                guard variable.differsInSystemd else { continue }
+                self.job.warn(
+                    InputLine(file: path, number: variable.line),
+                    "Unlike systemd, 'env_file' obeys 'export', ' #' and '${NAME}'. To keep the "
+                        + "old meaning, remove a line with 'export', or put the value in single quotes."
+                )
             }
         }
         self.each(self.unit.takeAll("Service.Environment")) {

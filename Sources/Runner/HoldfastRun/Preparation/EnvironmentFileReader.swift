@@ -24,6 +24,8 @@ struct EnvironmentFileReader {
     let rules: ExecRestrictions
     /// Whether no process on the host obeys the file's variables.
     let isInert: Bool
+    /// Whether an unclear line fails the launch.
+    let isStrict: Bool
 
     /// Reads the file, which has no variables if it is optional and missing.
     func read() throws(RunStepFailure) -> RunEnvironment.File {
@@ -31,12 +33,8 @@ struct EnvironmentFileReader {
         switch try self.open() {
         case .file(let fd, let isTrusted):
             let contents = try self.parse(fd, isTrusted: isTrusted)
-            if let line = contents.ignoredLines.first {
-                let others = contents.ignoredLines.count - 1
-                JobLogPipeWriter.write(
-                    "ignoring line \(line)\(others > 0 ? " and \(others) more" : "") of env_file "
-                        + "\(path): expected NAME=value, where the name has no blanks (as after "
-                        + "'export'), no shell syntax and not the prefix HOLDFAST_")
+            if let unclear = contents.unclearLines.first {
+                JobLogPipeWriter.write("the env_file \(path) \(unclear.predicate)")
             }
             return .init(contents, isTrusted: isTrusted)
         case .failed(ENOENT), .failed(ENOTDIR):
@@ -120,6 +118,9 @@ struct EnvironmentFileReader {
         }
         let contents: EnvironmentFileContents
         do { contents = try EnvironmentFileContents(bytes) } catch { throw failure(error.message) }
+        if self.isStrict, let unclear = contents.unclearLines.first {
+            throw failure(unclear.predicate)
+        }
         if self.identity.userID == 0, !isTrusted, !self.isInert, !contents.variables.isEmpty {
             throw failure(
                 "can be changed by another user, and the job runs as root; let only root "

@@ -76,7 +76,7 @@ struct PreparedRun {
     private func reader(of file: RunPlan.EnvironmentFile) -> EnvironmentFileReader {
         EnvironmentFileReader(
             file: file, identity: self.identity, rules: self.spec.programRules,
-            isInert: self.environment.isInert)
+            isInert: self.environment.isInert, isStrict: self.plan.refusesUnclearVariables)
     }
 
     private mutating func makeDirectories() throws(RunStepFailure) {

@@ -61,6 +61,8 @@ package struct RunnerPlan: Hashable, Sendable {
     package var userStateDirectory = ""
     /// Whether the state directories must be on a network file system, because the job can move.
     package var needsNetworkState = false
+    /// Whether an unclear line of an `env_file` fails the launch.
+    package var refusesUnclearVariables = false
 
     /// Creates the plan of a service without a listener.
     ///
@@ -104,7 +106,11 @@ extension RunnerPlan {
     private static let trailingFields: [OptionalFieldCodec<RunnerPlan>] = [
         .init(
             1, .bool, default: false, get: { $0.needsNetworkState },
-            set: { $0.needsNetworkState = $1 })
+            set: { $0.needsNetworkState = $1 }),
+        .init(
+            UnknownFields.firstIgnorableNumber, .bool, default: false,
+            get: { $0.refusesUnclearVariables },
+            set: { $0.refusesUnclearVariables = $1 }),
     ]
 
     package var bytes: [UInt8] {
