@@ -14,7 +14,8 @@ struct EachCommand: TimeLimitedCommand, Sendable {
         usage: "holdfast each [options] -- COMMAND [ARGUMENT …] < LIST",
         discussion: """
             Lines start as they arrive. The program and its files must already be on the hosts. \
-            A line that is not valid UTF-8 fails, and the other lines still run.
+            Without -0, the list is text: blank lines are skipped, and CRLF and a byte order mark \
+            change nothing. A line that is not valid UTF-8 fails, and the other lines still run.
 
             In the command, {} is replaced by the line, {.} by the line without its extension, \
             {/} by its file name, {//} by its directory, {/.} by its file name without the \
@@ -221,7 +222,15 @@ struct EachCommand: TimeLimitedCommand, Sendable {
             throw InvalidLine(reason: "the line is longer than \(EachInput.maxLineBytes) bytes")
         }
         guard self.null || !bytes.contains(0) else {
-            throw InvalidLine(reason: "the line contains a NUL byte; for such input, use -0")
+            throw InvalidLine(
+                reason:
+                    "the line contains a NUL byte; use -0 for the output of 'find -print0', or save a UTF-16 list as UTF-8"
+            )
+        }
+        guard self.null || !bytes.dropLast().contains(0x0D) else {
+            throw InvalidLine(
+                reason:
+                    "the line contains a carriage return; end each line with LF or CRLF, or use -0")
         }
         guard let line = String(validating: bytes, as: UTF8.self) else {
             throw InvalidLine(reason: "the line is not valid UTF-8")

@@ -13,6 +13,7 @@ struct EachInput {
     private let separator: UInt8
     private var unread: ArraySlice<UInt8> = []
     private var hasEnded = false
+    private var number = 0
 
     init(_ descriptor: CInt, separator: UInt8) {
         self.descriptor = descriptor
@@ -30,6 +31,33 @@ struct EachInput {
             try self.fill()
         }
         return line.isEmpty ? nil : line
+    }
+
+    /// Waits for the next item of a list, and returns it with the number of its line.
+    ///
+    /// A list with line ends is text, whose blank lines are no items. A line that is no text is
+    /// returned as it is, so that it fails by itself.
+    ///
+    /// - Throws: `CommandFailure` if the list is UTF-16, or cannot be read.
+    mutating func nextItem() throws -> (line: [UInt8], number: Int)? {
+        while let line = try self.next() {
+            self.number += 1
+            let decoded = UserText(line)
+            if self.number == 1, let problem = decoded.problem, problem.kind == .utf16 {
+                throw CommandFailure(
+                    summary: "cannot read the list", why: problem.message,
+                    next: "convert it with 'iconv -f UTF-16 -t UTF-8'", exitStatus: .badData)
+            }
+            guard self.separator != 0, decoded.problem == nil, line.count <= Self.maxLineBytes
+            else {
+                return (line, self.number)
+            }
+            var text = Array(decoded.text.utf8)
+            while text.last == 0x0A { text.removeLast() }
+            guard !decoded.text.allSatisfy(\.isWhitespace) else { continue }
+            return (text.contains(0x0A) ? line : text, self.number)
+        }
+        return nil
     }
 
     private mutating func fill() throws {

@@ -413,10 +413,8 @@ final class EachRunner: Sendable {
 
     private func readInput() {
         var input = EachInput(STDIN_FILENO, separator: self.command.null ? 0 : 0x0A)
-        var number = 0
         do {
-            while let line = try input.next() {
-                number += 1
+            while let (line, number) = try input.nextItem() {
                 if try self.log?.hasSucceeded(line, number: number) == true { continue }
                 let isOpen = self.state.wait { state -> Bool? in
                     guard state.window.hasRoomForLine else { return nil }
