@@ -143,7 +143,7 @@ let package = Package(
             ]),
         cModule("Consensus/CHoldfastStorage"),
         systemLibrary("Consensus/CSQLite", pkgConfig: "sqlite3", apt: "libsqlite3-dev"),
-        module("Consensus/HoldfastEngine", ["HoldfastCore", "HoldfastSystem", system]),
+        module("Consensus/HoldfastEngine"),
         module("Consensus/HoldfastStoreSettings", ["HoldfastAddresses"]),
         module(
             "Consensus/HoldfastPostgreSQL",

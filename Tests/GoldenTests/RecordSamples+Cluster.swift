@@ -11,8 +11,11 @@ extension RecordSamples {
         let details = SessionHostMetadata(
             labels: [SessionLabel(name: "zone", value: "eu")], address: "10.0.0.1:7411",
             leaseDuration: .seconds(6), release: "1.2.3")
+        var local = details
+        local.timeZone = "Europe/Berlin"
         let phases: [(String, SessionRecord.Phase)] = [
-            ("open", .open(details)), ("expired", .closed(.expired)),
+            ("open", .open(details)), ("open-with-time-zone", .open(local)),
+            ("expired", .closed(.expired)),
             ("closed-by-holder", .closed(.byHolder)),
         ]
         return phases.map { name, phase in

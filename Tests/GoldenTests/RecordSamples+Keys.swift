@@ -165,6 +165,7 @@ extension RecordSamples {
                 ($0.isStrict, $0.allowsOutsideWork, $0.freezesWithoutLimit) = (true, true, true)
                 $0.successCodes = Array(0...9)
             },
+            self.job("literal") { ($0.isStrict, $0.isLiteral) = (true, true) },
             self.job("disposable") {
                 $0.container = JobContainer(image: "nginx")
                 $0.container?.disposable = ["/data"]

@@ -22,7 +22,8 @@ struct ContainedWorkTests {
         try Cluster.runFormed(Self.options) { cluster in
             let command = "-- sh -c 'true || docker run app'"
             for (start, status) in [
-                ("holdfast run a --attach", Int32(65)), ("echo | holdfast each --directory /", 255),
+                ("holdfast run a --attach", Int32(65)),
+                ("echo a | holdfast each --directory /", 255),
                 ("holdfast queue add q --create", 65),
             ] {
                 try cluster.expectCommand(
@@ -81,10 +82,17 @@ struct ContainedWorkTests {
             for edit in ["s/remote: {/&description: a, /", "s/app/b/", "s/ledger: {/&nice: 1, /"] {
                 try cluster.expectCommand(apply(edit), status: 65, prints: "cannot accept job")
             }
+            // Only the file shows this mistake, and YAML's reading equals the stored definition.
+            let cut = "s/remote: {shell: \\(.*\\)}/remote:\\n    shell: \\1 #ops/"
+            try cluster.expectCommand(apply(cut), prints: "the next change will be refused")
+            try cluster.expectCommand(
+                apply(cut + "; s/db/db2/"), status: 65, prints: ":5:12: YAML takes")
             try cluster.expectCommand(apply("s/instances: 2/instances: 3/"), prints: "worker@3")
             try cluster.expectCommand("holdfast queue add mail -- sh -c 'true || ssh db work'")
             try cluster.expectCommand(
-                apply("s/instances: 2/instances: 3/; s/remote: {/&outside_work: allow, /"))
+                apply(
+                    "s/instances: 2/instances: 3/; s/remote: {/&outside_work: allow, literal: true, /"
+                ))
             #expect(try cluster.waitUntilRunning("remote").pid == first.pid)
             for command in ["undo remote", "restart worker@"] {
                 try cluster.expectCommand("HOLDFAST_MIN_HEALTHY_TIME=0 holdfast \(command)")

@@ -117,7 +117,7 @@ def jobs():
         "number": {"of": "n", "renumbered": ["/bin/true"]}, "on_recovery": ["/bin/true"]}
     yearly = {"command": ["/bin/true"], **pinned, "on_failure": "true", "expect": "365d", "schedule": {
         "cron": "0 12 1 1 *", "timezone": "Europe/Berlin", "jitter": "1m", "between": "09:00..17:00",
-        "dst": {"gap": "skip", "repeat": "last"}, "missed": "all", "overlap": {"queue": 2, "max_age": "1h"},
+        "dst": {"gap": "skip", "repeat": "last"}, "missed": "all", "overlap": {"queue": 2, "max_age": "1d"},
         "on_lost": "retry", "retries": 1, "timeout": "1h", "late_after": "1m", "history_limit": 5}}
     queue = {"queue": {"concurrency": 2, "timeout": "1h", "delivery": "at most once"}, **pinned}
     definitions = {"web": web, "service": service, "yearly": yearly, "mail": queue}

@@ -9,7 +9,7 @@ cluster_alerts:
 jobs:
   nightly-report:
     shell: "echo the disk is full >&2; exit 1"
-    schedule: {cron: "30 2 * * *"}
+    schedule: {cron: "30 2 * * *", timezone: UTC}
     # Also alert if no run has succeeded for 26 hours.
     expect: {every: 26h}
   # A webhook that accepts plain text, such as ntfy.

@@ -425,6 +425,7 @@ package final class Agent: Sendable {
             host: configuration.name, incarnation: incarnation, labels: configuration.labels,
             address: "", lease: configuration.lease)
         settings.release = Version.text
+        settings.timeZone = MachineTimeZone.nameUnlessUTC
         settings.needsCgroupsForJobs = !configuration.workWithoutCgroups.contains(.jobs)
         settings.needsCgroupsForLocks = !configuration.workWithoutCgroups.contains(.locks)
         return settings

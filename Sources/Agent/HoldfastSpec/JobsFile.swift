@@ -17,13 +17,15 @@ package struct JobsFile: Sendable {
         package var fieldPositions: [JobField: SourcePosition]
         /// Whether the job has a schedule that uses UTC only because it names no time zone.
         var hasDefaultTimeZone = false
+        /// The hazards that only the parser can find, such as values that YAML has changed.
+        var sourceHazards: [JobHazard] = []
     }
 
     /// The name of the file, or a description of the merged files.
     package var file: String
     /// The jobs in source order.
     package var jobs: [Definition]
-    /// Warnings about settings that are valid but may be unintended.
+    /// Notes about what valid settings will do.
     package var warnings: [Diagnostic]
     /// The file of each template that has the field `instances`.
     package var countedTemplates: [Key: String] = [:]

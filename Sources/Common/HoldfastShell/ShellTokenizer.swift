@@ -48,14 +48,23 @@ struct ShellTokenizer {
     private(set) var isUncertain = false
     /// The quoting at the end of the script, which may be incomplete.
     private(set) var quoting = Quoting.unquoted
+    /// Whether a quote is certainly never closed.
+    private(set) var hasOpenQuote = false
+    /// Whether a no-break space is outside quotes, where it looks like the end of a word.
+    private(set) var hasNoBreakSpace = false
+    /// The first operator or expansion that only bash and similar shells know.
+    private(set) var bashSyntax: String?
 
     init(_ script: String) {
         self.rest = Array(script.utf8)[...]
         while let byte = self.rest.popFirst() {
             self.offset = self.rest.startIndex - 1
+            self.bashSyntax = self.bashSyntax ?? self.bashSyntax(at: byte)
             self.read(byte)
         }
         if self.quoting == .unquoted, self.scope.isInDoubleQuotes { self.quoting = .doubleQuotes }
+        self.hasOpenQuote =
+            !self.isUncertain && [.singleQuotes, .doubleQuotes].contains(self.quoting)
         // Bash evaluates an array subscript, and what follows `$[`.
         if let word = self.scope.word, let open = word.lastIndex(of: UInt8(ascii: "[")),
             !word[open...].contains(UInt8(ascii: "]")),
@@ -65,6 +74,29 @@ struct ShellTokenizer {
         }
         self.endCommand()
         if !self.enclosing.isEmpty || self.scope.isInDoubleQuotes { self.isUncertain = true }
+    }
+
+    /// Returns the bash syntax that begins with the byte that is about to be read.
+    private func bashSyntax(at byte: UInt8) -> String? {
+        guard "$&|<>{(".utf8.contains(byte) else { return nil }
+        let tokens =
+            ["$RANDOM", "${RANDOM}", "$((RANDOM", "$(( RANDOM"]
+            + (self.scope.isInDoubleQuotes ? [] : ["&>", "|&", "<<<", "<(", ">(", "$'"])
+        if let token = tokens.first(where: {
+            $0.utf8.first == byte && self.rest.starts(with: $0.utf8.dropFirst())
+        }) {
+            let next = self.rest.dropFirst(token.utf8.count - 1).first
+            return !token.contains("RANDOM") ? token : next == UInt8(ascii: "_") ? nil : "$RANDOM"
+        }
+        guard !self.scope.isInDoubleQuotes else { return nil }
+        if byte == UInt8(ascii: "("), self.scope.word?.last == UInt8(ascii: "=") { return "=(" }
+        guard byte == UInt8(ascii: "{") else { return nil }
+        let inside = self.rest.prefix(200).prefix { !" \t\n\"'\\{}$".utf8.contains($0) }
+        let text = String(decoding: inside, as: UTF8.self)
+        let isList =
+            text.contains(",") || zip(text, text.dropFirst()).contains { $0 == "." && $1 == "." }
+        return isList && self.rest.dropFirst(inside.count).first == UInt8(ascii: "}")
+            ? "{\(text)}" : nil
     }
 
     private mutating func read(_ byte: UInt8) {
@@ -96,6 +128,9 @@ struct ShellTokenizer {
         case "#" where self.scope.word == nil:
             self.rest = self.rest.drop { $0 != UInt8(ascii: "\n") }
         case " ", "\t": self.endWord()
+        case "\u{C2}" where self.rest.first == 0xA0:
+            self.hasNoBreakSpace = true
+            self.append([byte])
         case "<", ">": self.redirect(byte)
         case "|" where self.skip("|"): self.endCommand()
         case "|":

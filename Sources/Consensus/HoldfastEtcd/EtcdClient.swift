@@ -2,6 +2,7 @@ package import HoldfastEngine
 import HoldfastJSON
 import HoldfastJSONEncoder
 package import HoldfastStoreSettings
+import HoldfastSystem
 package import NIOCore
 
 /// A client of etcd's JSON gateway, for etcd 3.4 and later.
@@ -169,9 +170,14 @@ package final class EtcdClient: StoreClient {
         if let last = self.loginFailure, last.until > .now() { throw last.failure }
         let password: String
         do {
-            password = try PasswordFile.read(path, engine: "etcd")
+            password = try PasswordFile.read(path)
         } catch {
-            throw Failure(error: error)
+            throw Failure(
+                error: StoreError(
+                    error.reason,
+                    advice:
+                        "correct 'engine.etcd.password_file', or let the agent's user read the file"
+                ))
         }
         let login = JSON.object(omittingNil: [
             "name": .string(user), "password": .string(password),

@@ -201,9 +201,14 @@ final class PrimaryLocator: Sendable {
     private func readPassword() throws(Failure) -> String? {
         guard let path = self.passwordFile else { return nil }
         do {
-            return try PasswordFile.read(path, engine: "postgresql")
+            return try PasswordFile.read(path)
         } catch {
-            throw Failure(error: error)
+            throw Failure(
+                error: StoreError(
+                    error.reason,
+                    advice:
+                        "correct 'engine.postgresql.password_file', or let the agent's user read the file"
+                ))
         }
     }
 }

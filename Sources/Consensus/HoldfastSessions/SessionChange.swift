@@ -70,6 +70,7 @@ package enum SessionChange: Hashable, Sendable {
             var closed = record
             closed.phase = .closed(reason)
             (closed.formerLabels, closed.formerRelease) = (record.labels, record.release)
+            closed.formerTimeZone = record.timeZone
             return .write(closed)
         }
     }

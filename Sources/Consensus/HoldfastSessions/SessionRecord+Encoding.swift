@@ -2,6 +2,9 @@ package import HoldfastCore
 
 extension SessionRecord {
     private static let format: UInt8 = 5
+    private static let trailingFields: [OptionalFieldCodec<SessionRecord>] = [
+        .init(128, .text(), get: { $0.timeZone }, set: { $0.timeZone = $1 })
+    ]
 
     /// The encoded session record: a format version, followed by the fields in order.
     package var bytes: [UInt8] {
@@ -24,6 +27,7 @@ extension SessionRecord {
             out.write(UInt8(2))
             out.write(reason.rawValue)
         }
+        out.write(trailing: Self.trailingFields, of: self)
         out.write(self.unknownFields)
         return out.bytes
     }
@@ -57,6 +61,7 @@ extension SessionRecord {
         default: throw .unknown
         }
         self.init(epoch: epoch, nonce: nonce, phase: phase)
+        self = try input.read(trailing: Self.trailingFields, into: self)
         self.unknownFields = try input.finishWithUnknownFields()
         if !self.isOpen { (self.formerLabels, self.formerRelease) = (labels, release) }
     }

@@ -16,6 +16,8 @@ package struct SessionRecord: StoredRecord, Hashable, Sendable {
     var formerLabels: [SessionLabel] = []
     /// The release that the host had when its session was closed.
     var formerRelease = ""
+    /// The time zone that the host had when its session was closed.
+    var formerTimeZone: String?
     /// The fields of a later release, which a rewrite keeps.
     var unknownFields = UnknownFields()
 
@@ -23,6 +25,16 @@ package struct SessionRecord: StoredRecord, Hashable, Sendable {
     package var labels: [SessionLabel] { self.details?.labels ?? self.formerLabels }
     /// The last known version of the host's agent, which is empty after a recovery.
     package var release: String { self.details?.release ?? self.formerRelease }
+
+    /// The last known time zone of the host's machine, unless that is UTC.
+    package internal(set) var timeZone: String? {
+        get { self.details.map(\.timeZone) ?? self.formerTimeZone }
+        set {
+            guard var details = self.details else { return self.formerTimeZone = newValue }
+            details.timeZone = newValue
+            self.phase = .open(details)
+        }
+    }
 
     package init(epoch: Epoch, nonce: Nonce, phase: Phase) {
         self.epoch = epoch
@@ -63,11 +75,14 @@ package struct SessionHostMetadata: Hashable, Sendable {
     package var release: String
     /// Whether the host reaches the cluster's external store, and can therefore be its voter.
     package var reachesStore: Bool
+    /// The time zone of the host's machine, unless that is UTC.
+    package var timeZone: String?
 
     package init(
         labels: [SessionLabel], address: String, leaseDuration: Duration, release: String = "",
-        reachesStore: Bool = false
+        reachesStore: Bool = false, timeZone: String? = nil
     ) {
+        self.timeZone = timeZone
         self.reachesStore = reachesStore
         self.labels = labels
         self.address = address

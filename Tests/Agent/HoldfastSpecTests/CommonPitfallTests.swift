@@ -10,7 +10,8 @@ struct CommonPitfallTests {
             "version: 1\njobs:\n  a:\n"
             + fields.split(separator: "\n").map { "    \($0)\n" }.joined()
         do {
-            return try JobsFile.parse(text: text, file: "f").warnings.map(\.description).joined()
+            let file = try JobsFile.parse(text: text, file: "f")
+            return (file.hazards().diagnostics + file.warnings).map(\.description).joined()
         } catch {
             return error.errors.map(\.description).joined()
         }
@@ -19,8 +20,43 @@ struct CommonPitfallTests {
     @Test(
         "An idiom from another tool is reported with the Holdfast equivalent",
         arguments: [
-            ("shell: id &> /dev/null", "'&>' may not work"),
-            ("shell: cd /; source a", "'source' may not work"),
+            ("shell: id &> /dev/null", "write '> FILE 2>&1'"), ("shell: id&>a", "'&>' does not"),
+            ("shell: cd /; source a", "'source' does not work"),
+            ("command: [sh, -ec, 'if [ a == b ]; then id; fi']", "'==' does not"),
+            ("shell: rm a.{1,2}", "'{1,2}' does not"),
+            ("shell: sleep $((RANDOM % 9))", "'$RANDOM'"),
+            ("shell: |\n  #!/bin/bash\n  id", "ignores its line '#!'"),
+            (
+                "shell: id\nhealth: {command: 'set -o pipefail; a | b'}",
+                "'health' runs with /bin/sh"
+            ),
+            ("shell: echo \"a # b\"", "quote that is never closed"),
+            ("shell: ! test -e a", "f:4:12: job 'a': YAML drops the '!' before 'test -e a'"),
+            ("shell: id\npre_start:\n- command: ! test -e a", "YAML drops the '!'"),
+            ("shell: id\non_failure: echo \"to #ops\" >a", "f:5:17: job 'a': YAML takes ' #'"),
+            ("shell: id\nenv:\n  PASSWORD: abc #123", "which cuts the value"),
+            ("shell:\n  cd /srv\n  touch a", "one command, 'cd /srv touch a'"),
+            ("command: [backup, '>', /log]", "'>' is an ordinary word"),
+            ("command: [backup, 2>/dev/null]", "'literal: true'"),
+            ("shell: id\nenv: {URL: 'http://${HOST}/a'}", "'$' in 'URL' is not expanded"),
+            ("shell: rm\u{A0}a", "no-break space"), ("command: [rm,\u{A0}a]", "no-break space"),
+            (
+                "nice: 1\nshell:\u{A0}id\nuser: a",
+                "f:5:11: invalid YAML: replace this no-break space"
+            ),
+            ("shell: id\nenv: {a.b: c}", "drops the variable 'a.b'"),
+            ("shell: a | b\nreload: HUP", "'reload' reaches the shell"),
+            ("shell: id\non_failure: ops@example.com", "not an address"),
+            ("shell: id\nschedule: 0 0 12 ? * 2-6", "Quartz"),
+            ("shell: id\nschedule: 0 0 ? * 6#3", "Quartz"),
+            ("shell: id\nschedule: '*/90 * * * *'", "exceeds the range"),
+            ("shell: id\nschedule: {every: 5m, missed: {run: once, within: 10s}}", "'within: 30s'"),
+            (
+                "shell: id\nschedule: {every: 5m, missed: all, overlap: {queue: 3, max_age: 1m}}",
+                "'max_age: 1d'"
+            ),
+            ("shell: id\nschedule: 08:30", "30 8 * * *"),
+            ("shell: id\nschedule: {every: 1M}", "months"),
             ("shell: id\nenv: {PATH: \"$HOME/bin:$PATH\"}", "'export PATH="),
             ("shell: [ -x /usr/bin/x ] && x", "write 'shell: |'"),
             ("shell: echo item #5 done", "the command is only 'echo item'"),
@@ -43,17 +79,13 @@ struct CommonPitfallTests {
             ("autorestart: true", "'restart'"), ("replicas: 2", "template"),
             ("stopsignal: INT", "stop: {signal"), ("timezone: UTC", "belongs under 'schedule'"),
             ("mailto: a", "'on_failure'"), ("timeout: 1h", "under 'schedule'"),
-            (
-                "shell: id\nschedule: {every: 14d, anchor: '2026-01-05 09:00', timezone: Europe/Berlin}",
-                "its time of day shifts"
-            ),
         ])
     func suggestsEquivalent(fields: String, expectedMessage: String) {
         #expect(Self.diagnostics(fields).contains(expectedMessage))
     }
 
     @Test(
-        "Valid input that resembles a pitfall produces no warning",
+        "Valid input that resembles a pitfall gets neither an error nor a note",
         arguments: [
             "shell: cp source target # a comment", "shell: bash -c 'id; source a &> b'",
             "shell: id\nenv: {HASH: $2y$10$Abc}", "shell: id\nschedule: {every: 14d}",
@@ -63,47 +95,45 @@ struct CommonPitfallTests {
             "shell: id\nenv: {MAILTO: a@b}\non_failure: mail $MAILTO",
             "shell: id\nschedule: {cron: '* 9-17 * * 1-5'}",
             "shell: id\nschedule: {cron: '0-59 2 * * *'}",
-            "shell: id\nschedule: {cron: '* * * * *'}",
+            "shell: id\nschedule: {cron: '* * * * *'}", "shell: id\nschedule: 0 */24 * * *",
+            "shell: id\nschedule: 0 0 12 ? * MON-FRI", "shell: id\nschedule: 0 0 ? * FRI#3",
+            "shell: id\nschedule: 0 0 1 * ?", "shell: backup --all\n  --to /srv",
+            "shell: >-\n  a\n  b", "shell:\n  backup --all", "shell: ! \"a\"",
+            "shell: '! test -e a'",
+            "shell: id ## a comment\nnice: 5 #low", "shell: id\nenv:\n  OPTIONS:\n    -a\n    -b",
+            "shell: |\n  # it's no &> here\n  cat <<END\n  source it's\n  END",
+            "shell: find . -exec a {} + && a 2>&1 >b & echo \"a&>b\" '{a,b}' $RANDOM_SEED",
+            "command: [dash, -c, 'echo -e a']",
+            "command: [ssh, a, b, '&&', c]\noutside_work: allow",
+            "command: [cut, -d, '|', $A]\nenv: {MAILTO: a@b, B: '${C}'}\nliteral: true",
+            "shell: id\nenv: {PASSWORD: pa$Word, PRICE: $5}",
         ])
     func noFalsePositives(fields: String) { #expect(Self.diagnostics(fields) == "") }
 
     @Test(
-        "A schedule without a time zone is noted only if its ticks differ in the local zone",
+        "A schedule needs a time zone only if it has a time of day",
         arguments: [
-            ("cron: '30 2 * * *'", -300, "02:30 UTC is 21:30"),
-            ("calendar: daily", 60, "00:00 UTC is 01:00"),
-            ("cron: '*/5 * * * 1-5'", -300, "runs in UTC"),
-            ("cron: '0 * * * *'", 330, "runs in UTC"),
-            ("every: 5m, between: '09:00..17:00'", 60, "runs in UTC"),
-            ("every: 1d, anchor: '2026-01-05 09:00'", 60, "09:00 UTC is 10:00"),
-            ("every: 1d, anchor: '2026-01-05T09:00:00Z'", 60, nil),
-            ("cron: '30 2 * * *'", 0, nil), ("cron: '*/15 * * * *'", 330, nil),
-            ("cron: '30 2 * * *', timezone: UTC", 60, nil), ("calendar: '02:30 UTC'", 60, nil),
-            ("every: 1d", 60, nil),
-        ] as [(String, Int, String?)])
-    func defaultTimeZone(schedule: String, offsetMinutes: Int, expected: String?) throws {
+            ("cron: '30 2 * * *'", true), ("calendar: daily", true),
+            ("cron: '*/5 * * * 1-5'", true),
+            ("every: 5m, between: '09:00..17:00'", true),
+            ("every: 1d, anchor: '2026-01-05 09:00'", true),
+            ("every: 1d, anchor: '2026-01-05T09:00:00Z'", false), ("cron: '0 * * * *'", false),
+            ("cron: '*/15 * * * *'", false), ("cron: '30 2 * * *', timezone: UTC", false),
+            ("calendar: '02:30 UTC'", false), ("every: 1d", false),
+        ])
+    func defaultTimeZone(schedule: String, isRefused: Bool) throws {
         let text =
             "version: 1\ndefaults: {shell: id, schedule: {\(schedule)}}\njobs: {a: {}, b: {}}"
-        let zone = TimeZoneRules(
-            name: .utc, firstOffsetSeconds: offsetMinutes * 60, transitions: [], rule: nil)
-        let notes = try JobsFile.parse(text: text, file: "f").timeZoneNotes(
-            in: zone, named: "Local/Zone", now: WallTime(milliseconds: 1_800_000_000_000))
-        #expect(notes.count == (expected == nil ? 0 : 1))
-        guard let expected, let note = notes.first else { return }
-        #expect(note.message.contains(expected), "\(note)")
-        #expect(note.description.contains("'timezone: Local/Zone'"))
-    }
-
-    @Test("The note about a zone that differs from UTC only in summer says so in winter")
-    func seasonalTimeZone() throws {
-        let text = "version: 1\njobs: {a: {shell: id, schedule: {cron: '0 2 * * *'}}}"
-        let zone = TimeZoneRules(
-            name: .utc, firstOffsetSeconds: 0,
-            transitions: [.init(second: 1_806_000_000, offsetSeconds: 3600)], rule: nil)
-        let notes = try JobsFile.parse(text: text, file: "f").timeZoneNotes(
-            in: zone, named: nil, now: WallTime(milliseconds: 1_800_000_000_000))
+        let (file, local) = (
+            try JobsFile.parse(text: text, file: "f"),
+            JobsFile.LocalTime(machine: "h2", zone: "Local/Zone")
+        )
+        let errors = file.hazards(beside: local).diagnostics
         #expect(
-            notes.first?.message.hasSuffix("03:00 on this machine during part of the year") == true)
+            errors.map { $0.message.contains("timezone: Local/Zone") } == (isRefused ? [true] : []))
+        #expect(file.hazards().isEmpty)
+        let exported = JobsFile.serialize(file.jobs.map { ($0.key, $0.spec) })
+        #expect(try JobsFile.parse(text: exported, file: "f").hazards(beside: local).isEmpty)
     }
 
     @Test(

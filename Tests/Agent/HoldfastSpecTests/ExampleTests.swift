@@ -13,7 +13,8 @@ struct ExampleTests {
             file.jobs.map(\.key.text) == [
                 "billing-worker", "thumbnailer", "reports@berlin", "reports@lisbon",
             ])
-        #expect(file.warnings.isEmpty)
+        #expect(
+            file.warnings.isEmpty && file.hazards(beside: .init(machine: "h1", zone: "")).isEmpty)
         #expect(HostPrerequisiteCheck.checkOnThisHost(file).isEmpty)
         #expect(file.jobs[0].spec.restart.delay == .milliseconds(200))
         #expect(file.jobs[1].spec.start == .onDemand)
@@ -27,7 +28,8 @@ struct ExampleTests {
             .appending(path: "../../../examples/cron-worker/jobs.yaml").standardizedFileURL
         let file = try JobsFile.parse(bytes: Array(Data(contentsOf: path)), file: "jobs.yaml")
         #expect(file.jobs.map(\.key.text) == ["heartbeat", "nightly-invoice", "cleanup"])
-        #expect(file.warnings.isEmpty)
+        #expect(
+            file.warnings.isEmpty && file.hazards(beside: .init(machine: "h1", zone: "")).isEmpty)
         #expect(file.jobs.allSatisfy { $0.spec.schedule != nil })
         #expect(file.jobs[1].spec.schedule?.onLost == .hold)
     }

@@ -73,7 +73,7 @@ struct FloatingAddressTests {
         ])
     func hooks(command: String, errors: Int, warnings: Int) throws {
         let file = try Self.parse("a: {command: [a], pre_start: [{command: \(command)}]}")
-        #expect(file.hazardErrors().count == errors && file.warnings.count == warnings)
+        #expect(file.hazards().count == errors && file.advice.count == warnings)
     }
 
     @Test("Only a host with the range and the subnet is eligible")

@@ -46,10 +46,10 @@ struct ScheduleListTests {
         #expect(throws: InvalidConfigFileError.self) { try self.parse(schedule) }
     }
 
-    @Test("An expression that never fires gets a warning, even if the others in its list do")
+    @Test("An expression that never fires is refused, even if the others in its list do")
     func idleExpression() throws {
         let file = try self.parse("cron: ['0 2 * * *', '0 9 * * *'], between: '01:00..03:00'")
-        #expect(file.warnings.contains { $0.message == "expression 2 of the list never fires" })
+        #expect(file.hazards().map(\.hazard.problem) == ["expression 2 of the list never fires"])
     }
 
     @Test("Only a plain crontab line or an interval gets no note")

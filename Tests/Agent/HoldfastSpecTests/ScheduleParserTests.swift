@@ -226,7 +226,11 @@ struct ScheduleParserTests {
         arguments: [
             ("{cron: \"*/7 * * * *\"}", "a step of 7 does not divide 60"),
             ("{cron: \"30 2 * * *\", timezone: Europe/Berlin}", "does not exist in Europe/Berlin"),
-            ("{every: 1m, timeout: 2m}", "if the run is still active"),
+            ("{cron: \"0 16 */2 * sat\"}", "match both day fields"),
+            (
+                "{every: 14d, anchor: '2026-01-05 09:00', timezone: Europe/Berlin}",
+                "its time of day shifts"
+            ),
             ("{cron: \"@daily\", until: 2020-01-01}", "never fires again"),
             ("{cron: \"0 4 1 * Mon\"}", "f:5:27: 'cron': both the day of the month and"),
             ("{cron: \"0 */7 * * *\"}", "a step of 7 does not divide 24"),
@@ -241,34 +245,6 @@ struct ScheduleParserTests {
     }
 
     @Test(
-        "A timeout longer than the gap between ticks produces a warning with the consequence",
-        arguments: [
-            (
-                "{every: 1m, timeout: 2m}", "f:5:36: ", "longer than the 1m between the tick at ",
-                "1m"
-            ),
-            // The shortest gap is used, regardless of the current time.
-            ("{cron: \"0,5,30 * * * *\", timeout: 6m}", "f:5:49: ", "longer than the 5m", "5m"),
-            (
-                "{cron: \"55 23 * * Sun\", timeout: 8d, overlap: queue}", "f:5:48: ",
-                "the next tick waits ('overlap: queue')", "7d"
-            ),
-            (
-                "{every: 10s, timeout: 11s, overlap: replace}", "f:5:37: ",
-                "the next tick stops the active run ('overlap: replace')", "10s"
-            ),
-        ])
-    func overlapByTimeout(
-        schedule: String, location: String, text: String, suggestion: String
-    ) throws {
-        let notes = try JobsFile.parse(text: Self.file(schedule), file: "f").warnings
-        let note = try #require(notes.first { $0.message.contains("'timeout' is longer") })
-        #expect(note.description.hasPrefix(location), "\(note)")
-        #expect(note.message.contains(text), "\(note)")
-        #expect(note.suggestion == "'timeout: \(suggestion)'")
-    }
-
-    @Test(
         "Conflicting policies produce a warning with both positions and the actual behavior",
         arguments: [
             (
@@ -279,20 +255,9 @@ struct ScheduleParserTests {
                     + "mean 'max_age: 6h'?)"
             ),
             (
-                "{every: 5m, missed: {run: all, max: 9}, overlap: {queue: 3, max_age: 10m}}",
-                "f:5:84: 'max_age' is 10m, less than the 'within' of 'missed', which "
-                    + "is 1d by default: it is treated as 1d, because catch-up ticks can "
-                    + "already be that old when they are queued (did you mean 'max_age: 1d'?)"
-            ),
-            (
                 "{every: 5m, missed: {run: all, within: 55m}}",
                 "f:5:35: 'missed: all' runs only the newest 10 unless 'max' is set, "
                     + "but 11 ticks can occur within 55m (did you mean 'max: 11'?)"
-            ),
-            (
-                "{every: 5m, missed: {run: once, within: 10s}}",
-                "f:5:55: 'within' is 10s but is treated as 30s, the minimum that "
-                    + "allows for a failover (did you mean 'within: 30s'?)"
             ),
         ])
     func contradictoryPolicies(schedule: String, expected: String) throws {
@@ -310,13 +275,6 @@ struct ScheduleParserTests {
         ])
     func compatiblePolicies(schedule: String) throws {
         #expect(try JobsFile.parse(text: Self.file(schedule), file: "f").warnings.isEmpty)
-    }
-
-    @Test("A timeout equal to the shortest gap produces no warning")
-    func timeoutEqualToGap() throws {
-        for schedule in ["{every: 1m, timeout: 1m}", "{cron: \"0,5 * * * *\", timeout: 5m}"] {
-            #expect(try JobsFile.parse(text: Self.file(schedule), file: "f").warnings.isEmpty)
-        }
     }
 
     @Test("A typical run that outlasts the gap between ticks produces a warning at the rule")

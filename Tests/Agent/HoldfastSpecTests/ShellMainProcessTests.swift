@@ -44,6 +44,8 @@ struct ShellMainProcessTests {
         ])
     func warnings(fields: String, isAmbiguous: Bool) throws {
         let file = try JobsFile.parse(text: "{version: 1, jobs: {a: {\(fields)}}}", file: "f")
-        #expect(file.warnings.contains { $0.message.contains("'exec'") } == isAmbiguous)
+        #expect(
+            (file.hazards().diagnostics + file.advice).contains { $0.message.contains("'exec'") }
+                == isAmbiguous)
     }
 }

@@ -223,13 +223,12 @@ struct SupervisionFieldTests {
     }
 
     @Test(
-        "Risky settings get a note",
+        "Risky settings get a note or an error",
         arguments: [
             ("env: {PGPASSWORD: x}", "'env_file'"),
             ("env: {DB_PASSWORD_FILE: /a, TOKEN_COUNT: 1}", nil),
             ("stop: {grace: 6m}", "TimeoutStopSec"),
             ("stop: {grace: 5m}", nil),
-            ("pid_file: /a, leftovers: wait", "remove 'leftovers'"),
             ("reload: [kill, -HUP, $MAINPID]", "is not expanded"),
             ("reload: kill -HUP $MAINPID", nil),
             ("pre_start: source /a", "as in bash"),
@@ -240,18 +239,20 @@ struct SupervisionFieldTests {
         let file = try Self.file(
             "jobs: {once: {command: [x], restart: on-failure, runtime_directory: once}, "
                 + "a: {command: [x], \(fields)}}")
-        let notes = (file.warnings + file.advice + file.externalDependencyNotes).map(\.message)
+        let notes = (file.hazards().diagnostics + file.advice + file.externalDependencyNotes).map(
+            \.message)
         #expect(
             notes.map { $0.contains(expected ?? "") } == (expected == nil ? [] : [true]), "\(notes)"
         )
     }
 
     @Test(
-        "A variable that a shell drops gets a note",
+        "A variable that a shell drops is an error",
         arguments: [("shell: x", "a.b", 1), ("shell: x", "a_1", 0), ("command: [x]", "a.b", 0)])
     func droppedVariable(command: String, name: String, count: Int) throws {
-        let notes = try Self.file("jobs: {a: {\(command), env: {\(name): c}}}").advice
-        #expect(notes.count { $0.message.contains("can drop the variable 'a.b'") } == count)
+        let notes = try Self.file("jobs: {a: {\(command), env: {\(name): c}}}").hazards()
+            .diagnostics
+        #expect(notes.count { $0.message.contains("drops the variable 'a.b'") } == count)
         #expect(notes.count == count)
     }
 }

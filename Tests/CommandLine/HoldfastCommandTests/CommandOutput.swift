@@ -21,7 +21,7 @@ struct CommandOutput {
     ) throws -> CommandOutput {
         let defaults = [
             "PATH": "/usr/bin:/bin", "HOME": "/tmp", "XDG_RUNTIME_DIR": "/nonexistent",
-            "HOLDFAST_MIN_HEALTHY_TIME": "500ms",
+            "HOLDFAST_MIN_HEALTHY_TIME": "500ms", "TZ": "UTC",
         ]
         let variables = defaults.merging(environment) { $1 }.map { "\($0.key)=\($0.value)" }
         let socketOption = socket.map { ["--socket", $0] } ?? []

@@ -45,7 +45,8 @@ struct EnvironmentFileTests {
         "A line that programs read in different ways is unclear",
         arguments: [
             ("nothing", nil), ("export B", nil), ("B: 1", nil), ("set B=1", nil), ("B+=1", nil),
-            ("HOLDFAST_TOKEN=1", nil), ("\u{A0}B=1", nil), (#"B=C:\dir"#, "C:dir"),
+            ("HOLDFAST_TOKEN=1", nil), ("\u{A0}B=1", nil), ("B=1\u{A0}# a", "1\u{A0}# a"),
+            (#"B=C:\dir"#, "C:dir"),
             (#"B="a\nb""#, #"a\nb"#), (#"B="{"a":1}""#, #"{a":1}""#), ("B='a' 'b'", "ab"),
             ("B=C:\\\nC=1", "C:C=1"),
         ] as [(String, String?)])

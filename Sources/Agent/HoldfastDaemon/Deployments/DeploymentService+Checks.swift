@@ -39,8 +39,10 @@ extension DeploymentService {
                 plan?.prunes ?? deleted.contains { self.node.cache.keys[$0]?.record.canRun == true }
             if let failure = self.context.validationFailure(for: jobs, dropping: dropped)
                 ?? self.upgradeFailure(request, jobs, prunes: prunes)
+                ?? self.node.cache.objectionFailure(in: request)
                 ?? self.node.cache.admissionFailure(
-                    for: request.options.kind == .apply ? jobs : [], dropping: dropped)
+                    for: request.options.kind == .apply ? jobs : [], areDeclared: true,
+                    dropping: dropped)
             {
                 return fail(failure)
             }
@@ -49,7 +51,9 @@ extension DeploymentService {
                 isRollback: request.options.kind == .undo, dropping: dropped,
                 planned: request.isDryRun ? request.sets?.declared ?? [] : [], onFailure: fail
             ) {
-                self.checkLaunches(of: hosts == nil ? [] : jobs, dropping: dropped, prunes: prunes, asking: hosts) {
+                self.checkLaunches(
+                    of: hosts == nil ? [] : jobs, dropping: dropped, prunes: prunes, asking: hosts
+                ) {
                     failure in
                     guard !isCancelled else { return }
                     if let failure { fail(failure) } else { cancel = body() }
@@ -100,7 +104,8 @@ extension DeploymentService {
 
     /// Reports a job that no host can launch, if it replaces or follows one that exists (C36).
     private func checkLaunches(
-        of jobs: [(Key, JobSpec)], dropping dropped: Set<Key>, prunes: Bool, asking hosts: PrerequisiteService?,
+        of jobs: [(Key, JobSpec)], dropping dropped: Set<Key>, prunes: Bool,
+        asking hosts: PrerequisiteService?,
         _ completion: @escaping (APIFailure?) -> Void
     ) {
         let cache = self.node.cache

@@ -168,6 +168,7 @@ extension DeploymentService {
                 .init(
                     key, DeploymentTarget(spec, set: job.set ?? defaultSet),
                     ifRevision: job.ifRevision))
+            jobs[index].objection = job.objection.map { ($0.why, $0.hint) }
         }
         let (pruned, defined) = (body.prune ?? [], Set(specs.map(\.0)))
         for (index, key) in try JobService.keys(pruned.map(\.key), in: "prune", field: ".key")

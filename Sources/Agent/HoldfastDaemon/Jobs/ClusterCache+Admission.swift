@@ -55,16 +55,33 @@ extension ClusterCache {
         }
     }
 
+    /// Returns the error for the first new or changed job in whose source the client has found a mistake.
+    func objectionFailure(in request: DeploymentRequest) -> APIFailure? {
+        for job in request.jobs {
+            guard let (problem, remedy) = job.objection, let spec = job.target.spec,
+                self.isNewOrChanged(job.key, spec)
+            else { continue }
+            return APIFailure(
+                JobHazard(key: job.key, field: .command, problem: problem, remedy: remedy))
+        }
+        return nil
+    }
+
     /// Returns the error for the first of the admitted `jobs` that breaks a rule.
     ///
     /// The `dropped` jobs end before these start.
-    func admissionFailure(for jobs: [(Key, JobSpec)], dropping dropped: Set<Key> = [])
+    func admissionFailure(
+        for jobs: [(Key, JobSpec)], areDeclared: Bool = false, dropping dropped: Set<Key> = []
+    )
         -> APIFailure?
     {
         let changed = jobs.filter(self.isNewOrChanged)
         guard !changed.isEmpty else { return nil }
         let hazard =
-            JobHazard.find(in: changed, beside: self.jobs(with: jobs, without: dropped)).first
+            JobHazard.find(
+                in: changed, areDeclared: areDeclared,
+                beside: self.jobs(with: jobs, without: dropped)
+            ).first
             ?? self.abandonedState(of: changed, dropping: dropped)
             ?? self.missingCgroups(for: changed)
         return hazard.map(APIFailure.init)
@@ -116,10 +133,13 @@ extension ClusterCache {
     /// The state directories of a job, and the host that has them.
     typealias LocalState = (key: Key, names: [String], host: String)
 
-    func localStates(of keys: Set<Key>) -> [LocalState] { keys.sorted().compactMap(self.localState) }
+    func localStates(of keys: Set<Key>) -> [LocalState] {
+        keys.sorted().compactMap(self.localState)
+    }
 
     /// Returns where a state directory is today: with the job itself, or for a new one, with dropped jobs.
-    func sources(of name: String, for key: Key, inheriting inherited: [LocalState]) -> [LocalState] {
+    func sources(of name: String, for key: Key, inheriting inherited: [LocalState]) -> [LocalState]
+    {
         (self.keys[key]?.record.job == nil ? inherited : self.localStates(of: [key])).filter {
             $0.names.contains(name)
         }
@@ -173,8 +193,9 @@ extension ClusterCache {
                 ("'state_directory', unless it is on a network file system", $0.0)
             }
         return Dictionary(grouping: reasons, by: \.0).map { reason, jobs in
-            let names = jobs.map(\.1).sorted().prefix(Self.listedHazardCount).map(\.text)
-            let more = jobs.count > names.count ? " and \(jobs.count - names.count) more" : ""
+            let keys = Set(jobs.map(\.1))
+            let names = keys.sorted().prefix(Self.listedHazardCount).map(\.text)
+            let more = keys.count > names.count ? " and \(keys.count - names.count) more" : ""
             return "the next change of these jobs will be refused because of \(reason): "
                 + names.joined(separator: ", ") + more
                 + ". 'holdfast check FILE' says what to write"

@@ -181,7 +181,7 @@ final class QueueService {
             // A refused task creates no queue.
             let newQueueFailure =
                 request.create == true
-                ? Self.outsideWorkFailure(
+                ? Self.commandFailure(
                     of: task, in: JobSpec(command: []).admitted(over: nil), queue) : nil
             let creates =
                 request.create == true && request.arguments == nil && newQueueFailure == nil
@@ -200,7 +200,7 @@ final class QueueService {
                         if let failure = scope.mismatch(of: task, with: spec, queue) {
                             return completion(.failure(failure))
                         }
-                        if let failure = Self.outsideWorkFailure(of: task, in: spec, queue) {
+                        if let failure = Self.commandFailure(of: task, in: spec, queue) {
                             return reportExistingTask(or: failure)
                         }
                         write(task, if: .absent, isNew: isNew, tries: 5)
@@ -221,17 +221,23 @@ final class QueueService {
         }
     }
 
-    /// Returns an error if a task visibly hands work to a daemon, and may not.
-    private static func outsideWorkFailure(of task: QueuedTask, in spec: JobSpec, _ queue: Key)
+    /// Returns an error if a task visibly hands work to a daemon and may not, or has a wrong script.
+    private static func commandFailure(of task: QueuedTask, in spec: JobSpec, _ queue: Key)
         -> APIFailure?
     {
         let job = task.job(in: spec)
         // C42: a queue that rc3 has stored takes the same tasks as before.
-        guard job.refusesOutsideWork, let handoff = DaemonDelegatingCommand.find(inJob: job.command)
+        guard job.isStrict else { return nil }
+        let handoff =
+            job.refusesOutsideWork ? DaemonDelegatingCommand.find(inJob: job.command) : nil
+        let mistake = spec.isLiteral ? nil : ShellScriptMistake(in: job.command)
+        guard
+            let (problem, remedy) = handoff.map({ ($0.problem, $0.remedy) })
+                ?? mistake.map({ ("the script " + $0.problem, $0.remedy) })
         else { return nil }
         return APIFailure(
-            status: 409, summary: "cannot add a task to '\(queue)'", why: handoff.problem,
-            next: handoff.remedy + "; nothing was added", exit: .badData)
+            status: 409, summary: "cannot add a task to '\(queue)'", why: problem,
+            next: remedy + "; nothing was added", exit: .badData)
     }
 
     /// Returns an error if a running task cannot store its successor.

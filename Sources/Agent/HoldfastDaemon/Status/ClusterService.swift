@@ -81,6 +81,7 @@ final class ClusterService {
         document.isVoter = cache.configuration?.voter(host) != nil
         if cache.isWitness(host) { document.isWitness = true }
         if cache.health.status.replica == host { document.isReplica = true }
+        document.timeZone = record?.timeZone
         document.version =
             host == self.hostInfo.host
             ? self.hostInfo.version : record.flatMap { $0.release.isEmpty ? nil : $0.release }

@@ -1,7 +1,7 @@
 internal import HoldfastCore
-package import HoldfastRecords
+internal import HoldfastRecords
 
-/// Finds variables that do not have the effect that they have in a shell or a crontab.
+/// Finds the references to variables that nothing expands in a list of arguments.
 package enum LiteralVariableLint {
     /// Programs that take a script after an option such as `-c` or `-e`.
     private static let interpreters: Set<Substring> = [
@@ -10,51 +10,36 @@ package enum LiteralVariableLint {
     ]
     /// Programs that give a meaning to `$` in any argument.
     private static let expanders: Set<Substring> = [
-        "awk", "gawk", "mawk", "sed", "jq", "envsubst", "ssh", "watch", "make", "parallel",
-        "systemd-run",
+        "awk", "gawk", "mawk", "sed", "jq", "envsubst", "make", "systemd-run",
     ]
+    /// Programs that join their arguments, and pass them to a shell.
+    private static let shellCallers: Set<Substring> = ["ssh", "watch", "parallel"]
 
     /// Returns the first reference such as `$PORT` or `${PORT}` in a list of arguments that no
     /// program of the list expands.
     package static func unexpandedVariable(in command: [String]) -> String? {
-        var (hasInterpreter, isScript) = (false, false)
         // Most commands have no `$`, and a file may have thousands of them.
         guard command.contains(where: { $0.utf8.contains(UInt8(ascii: "$")) }) else { return nil }
+        return Self.uninterpretedWords(of: command)
+            .prefix { !Self.expanders.contains($0.split(separator: "/").last ?? "") }
+            .compactMap(Self.firstReference).first
+    }
+
+    /// Returns the words of a command, except for those that one of its programs takes for a script.
+    static func uninterpretedWords(of command: [String]) -> [String] {
+        var (words, hasInterpreter, isScript) = ([String](), false, false)
         for word in command {
             if isScript, !word.hasPrefix("-") {
                 isScript = false
                 continue
             }
-            if let reference = Self.firstReference(in: word) { return reference }
+            words.append(word)
             let program = word.split(separator: "/").last ?? ""
-            if Self.expanders.contains(program) { return nil }
+            if Self.shellCallers.contains(program) { break }
             hasInterpreter = hasInterpreter || Self.interpreters.contains(program)
             isScript = isScript || hasInterpreter && Self.introducesScript(word)
         }
-        return nil
-    }
-
-    /// Returns the notes about `SHELL`, `MAILTO` and `CRON_TZ` in a job's environment.
-    package static func cronVariableNotes(for spec: JobSpec) -> [String] {
-        spec.environment.compactMap { variable in
-            switch variable.name {
-            case "SHELL" where !["/bin/sh", "/usr/bin/sh"].contains(variable.value):
-                guard spec.command.first != variable.value,
-                    spec.allCommands.contains(where: { JobFieldCodec.shellScript(of: $1) != nil })
-                else { return nil }
-                return
-                    "'SHELL' does not choose the shell, which is always /bin/sh; to use another, "
-                    + "write the command as [\(variable.value), -c, …]"
-            case "MAILTO" where !variable.value.isEmpty:
-                let words = spec.allCommands.lazy.flatMap(\.command)
-                guard !words.contains(where: { $0.contains("MAILTO") }) else { return nil }
-                return "'MAILTO' sends no mail; to get mail after a failure, set 'on_failure' to "
-                    + "a command such as: mail -s \"$HOLDFAST_ALERT_SUBJECT\" \"$MAILTO\""
-            case "CRON_TZ" where spec.schedule != nil:
-                return "'CRON_TZ' does not affect the schedule; set 'timezone' under 'schedule'"
-            default: return nil
-            }
-        }
+        return words
     }
 
     private static func introducesScript(_ word: String) -> Bool {

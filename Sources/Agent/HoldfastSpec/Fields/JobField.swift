@@ -49,6 +49,7 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
     case freezeLimit = "freeze_limit"
     case leftovers
     case outsideWork = "outside_work"
+    case literal
     case logs
     case onFailure = "on_failure"
     case onRecovery = "on_recovery"
@@ -100,6 +101,7 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
         case .freezeLimit: .freezeLimit
         case .leftovers: .leftovers
         case .outsideWork: .outsideWork
+        case .literal: .literal
         case .logs: .logs
         case .onFailure: .alertHook(self, \.onFailure)
         case .onRecovery: .alertHook(self, \.onRecovery)

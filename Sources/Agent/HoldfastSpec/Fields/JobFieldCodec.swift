@@ -110,6 +110,15 @@ extension JobFieldCodec {
             write: { spec, _ in spec.allowsOutsideWork ? .plain("allow") : nil })
     }
 
+    /// The codec for `literal`, whose default is never written, because rc3 rejects the field.
+    static var literal: Self {
+        Self(
+            read: { node, job, diagnostics in
+                job.spec.isLiteral = diagnostics.parseBool(node, of: "literal") ?? false
+            },
+            write: { spec, _ in spec.isLiteral ? .plain("true") : nil })
+    }
+
     /// The job fields that are not allowed in a stored template.
     static let disallowedInTemplates = Self.disallowedInQueues.filter {
         ![.port, .restart, .maxInstances].contains($0)

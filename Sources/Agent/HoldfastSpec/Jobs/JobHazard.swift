@@ -2,7 +2,7 @@ package import HoldfastCore
 package import HoldfastRecords
 internal import HoldfastShell
 
-/// A setting with which a job would run twice or lose data, so that no new definition may have it (C42).
+/// A setting with which a job would run twice, lose data or not do what it says, so that no new definition may have it (C42).
 ///
 /// The parser accepts it, because a job that an earlier release has stored must stay valid.
 package struct JobHazard: Hashable, Sendable {
@@ -10,25 +10,33 @@ package struct JobHazard: Hashable, Sendable {
     package var field: JobField
     package var problem: String
     package var remedy: String
+    /// The place in the file, if that is more exact than the field's.
+    var position: SourcePosition?
 
     package init(key: Key, field: JobField, problem: String, remedy: String) {
         (self.key, self.field, self.problem, self.remedy) = (key, field, problem, remedy)
     }
 
-    /// Finds the first hazard of each job that has one.
+    /// Finds the hazards that definitions show without their files.
     ///
     /// - Parameters:
     ///   - jobs: The jobs to examine.
+    ///   - areDeclared: Whether they come from a jobs file or a deployment.
     ///   - others: The other jobs of the cluster, which are read only if one of `jobs` could conflict with them.
     /// - Returns: The hazards, in the order of `jobs`.
     package static func find(
-        in jobs: [(Key, JobSpec)], beside others: @autoclosure () -> [(Key, JobSpec)] = []
+        in jobs: [(Key, JobSpec)], areDeclared: Bool = true,
+        beside others: @autoclosure () -> [(Key, JobSpec)] = []
     ) -> [JobHazard] {
         let mayConflict = jobs.contains(where: \.1.usesHostResource)
         let users = HostResourceUsers(mayConflict ? others() + jobs : [])
-        return jobs.compactMap { key, spec in
-            Self.outsideWork(of: key, spec) ?? Self.lastingAddress(of: key, spec)
+        return jobs.flatMap { key, spec -> [JobHazard] in
+            let loss =
+                Self.outsideWork(of: key, spec) ?? Self.lastingAddress(of: key, spec)
                 ?? users.conflict(of: key, spec)
+            return (loss.map { [$0] } ?? []) + Self.scripts(of: key, spec)
+                + (areDeclared
+                    ? Self.literalText(of: key, spec) + Self.schedule(of: key, spec) : [])
         }
     }
 
@@ -62,20 +70,5 @@ package struct JobHazard: Hashable, Sendable {
             remedy: "pin the job with 'hosts: {require: {host: \(host ?? "NAME")}}', mount a "
                 + "network file system there on every host, or use 'cache_directory' if the files "
                 + "may be lost")
-    }
-}
-
-extension JobsFile {
-    /// Returns an error for each hazard of the jobs that `isNew` selects.
-    package func hazardErrors(where isNew: (Key) -> Bool = { _ in true }) -> [Diagnostic] {
-        let hazards = JobHazard.find(in: self.jobs.map { ($0.key, $0.spec) })
-        let byKey = Dictionary(hazards.map { ($0.key, $0) }) { $1 }
-        return self.jobs.compactMap { job in
-            guard let hazard = byKey[job.key], isNew(job.key) else { return nil }
-            let position = job.sourcePosition(of: hazard.field)
-            return Diagnostic(
-                file: job.file, line: position.line, column: position.column,
-                message: "job \(quoted(job.key.text)): \(hazard.problem); \(hazard.remedy)")
-        }
     }
 }

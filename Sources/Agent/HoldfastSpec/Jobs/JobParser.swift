@@ -17,6 +17,8 @@ struct JobParser {
     var isDefaults = false
     /// The source position of each field that is set.
     var fieldPositions: [JobField: SourcePosition] = [:]
+    /// The commands and variables that YAML reads differently from how they look.
+    private(set) var misreadValues: [MisreadValue] = []
     /// The job, template and defaults that were merged to form this definition, each already
     /// validated.
     ///
@@ -41,6 +43,7 @@ struct JobParser {
             guard let node = table[field.rawValue] else { continue }
             self.fieldPositions[field] = node.position
             field.codec.read(node, &self, &diagnostics)
+            self.misreadValues += MisreadValue.all(in: node, of: field)
         }
         // Skip this check after merging. An inherited default that does not apply to the job is
         // ignored.

@@ -23,27 +23,29 @@ extension JobsFile {
                     && [.onFailure, .onHostLoss].contains($0.spec.restart.condition)
             }.map(\.key))
         var sequenceUsers: [IDSequenceName: [Key]] = [:]
-        let chains = Dictionary(self.dependencyGraph.ambiguousChains.map { ($0.key, $0) }) { $1 }
         for job in self.jobs {
             func add(_ field: JobField, _ message: String) {
                 notes.insert(self.note(on: field, of: job, message))
             }
             let spec = job.spec
-            if let chain = chains[job.key] {
-                add(
-                    .dependsOn,
-                    "\(chain.reason), so 'apply' refuses to create or change it; \(chain.remedy)")
-            }
             if spec.restart.condition == .never, spec.isService || spec.reload != nil {
                 add(
                     .restart,
                     "\(quoted(job.key.text)) looks like a service, but with 'restart: never' it "
                         + "does not fail over and stays down after a reboot; use 'on-host-loss'")
             }
-            if spec.isService, spec.hasOwnProcess, spec.fieldThatSignals == nil,
-                ShellMainProcess(spec.command).kind == .shell, let problem = spec.mainProcessProblem
-            {
-                add(.shell, "'holdfast signal' \(problem)")
+            if let field = spec.fieldThatSignals, spec.mainProcessKind == .lastOfSeveral {
+                add(
+                    .shell,
+                    "'\(field)' reaches only the last program of the script; put 'exec' before it to say so"
+                )
+            }
+            if spec.plan.preStart.contains(where: { LastingEffect(of: $0.command) == .mount }) {
+                add(
+                    .preStart,
+                    "'pre_start' mounts a file system, which stays mounted after the run and on a "
+                        + "host that is cut off; a shared disk needs storage that fences the old host"
+                )
             }
             if let sequence = spec.number?.sequence {
                 // In one pool, this is a `JobHazard`.
@@ -64,14 +66,6 @@ extension JobsFile {
                     "\(quoted(variable.name)) looks like a secret, and 'env' is stored "
                         + "unencrypted on every voter and in backups; move it to an 'env_file'")
             }
-            if spec.command.starts(with: ["/bin/sh", "-c"]),
-                let variable = spec.environment.first(where: { !JobVariable.isShellName($0.name) })
-            {
-                add(
-                    .env,
-                    "/bin/sh can drop the variable \(quoted(variable.name)), because of its name; "
-                        + "use 'command' with a list of arguments instead of 'shell'")
-            }
             if spec.stop.grace > Self.hostStopTimeout {
                 add(
                     .stop,
@@ -85,12 +79,6 @@ extension JobsFile {
                     .dependsOn,
                     "\(quoted(job.key.text)) waits until \(quoted(other.text)) has exited "
                         + "successfully; if that job is a service, give it 'ready'")
-            }
-            if spec.plan.pidFile != nil, spec.orphanPolicy == .wait {
-                add(
-                    .leftovers,
-                    "with 'leftovers: wait', processes that outlive the daemon in 'pid_file' "
-                        + "delay its restart; remove 'leftovers'")
             }
         }
         return notes.sorted()

@@ -26,7 +26,6 @@ struct JobsFileParser {
     private(set) var countedTemplates: [Key: String] = [:]
     private var addresses: [[UInt8]: Key] = [:]
     private var seenWarnings: Set<Diagnostic> = []
-    private var shellLint = ShellPitfallLint([])
     private var defaults: InheritedBlock?
     /// The templates by name, including the trailing `@`.
     private var templates: [ByteEqualString: InheritedBlock] = [:]
@@ -40,7 +39,6 @@ struct JobsFileParser {
         else {
             return
         }
-        self.shellLint = ShellPitfallLint(bytes)
         guard case .mapping = root.content else {
             diagnostics.report(
                 root.position, "a jobs file must be a mapping that begins with 'version: 1'")
@@ -239,7 +237,7 @@ struct JobsFileParser {
             let own = JobParser(block.body, of: "a job", &ignored)
             Self.checkPlacement(of: block, own, in: job, &diagnostics)
         }
-        self.addWarnings(for: job.schedule, of: block.key, &diagnostics)
+        let scheduleHazards = self.addWarnings(for: job.schedule, of: block.key, &diagnostics)
         if let reason = spec.rejectionReason(for: block.key) {
             diagnostics.report(block.position, reason)
         }
@@ -253,10 +251,6 @@ struct JobsFileParser {
                 "\(address.host) is already used by the job \(quoted(other.text))")
         }
         self.checkSequence(of: block.key, job, &diagnostics)
-        for (position, text) in self.shellLint.warnings(for: job) {
-            let warning = diagnostics.makeDiagnostic(at: position, text)
-            if self.seenWarnings.insert(warning).inserted { self.warnings.append(warning) }
-        }
         let bytes = spec.commandBytes
         guard self.commandBytes <= Limits.jobsFileCommandBytes else { return }
         self.commandBytes += bytes
@@ -272,7 +266,9 @@ struct JobsFileParser {
             JobsFile.Definition(
                 key: block.key, spec: spec, file: diagnostics.file, position: block.position,
                 fieldPositions: job.fieldPositions,
-                hasDefaultTimeZone: job.schedule?.hasTimeZone == false))
+                hasDefaultTimeZone: job.schedule?.hasTimeZone == false,
+                sourceHazards: job.misreadValues.map { JobHazard($0, in: block.key) }
+                    + scheduleHazards))
     }
 }
 
@@ -368,18 +364,21 @@ extension JobsFileParser {
         }
     }
 
-    /// Adds the warnings for a job's schedule.
+    /// Adds the warnings for a job's schedule, and returns its hazards.
     ///
     /// Duplicates are dropped, because several jobs can share a schedule.
     private mutating func addWarnings(
         for block: ParsedSchedule?, of key: Key, _ diagnostics: inout DiagnosticCollector
-    ) {
-        guard let block else { return }
+    ) -> [JobHazard] {
+        guard let block else { return [] }
         let warnings = block.warnings + (block.validator?.validate(for: key, &diagnostics) ?? [])
-        for warning in warnings {
+        for warning in warnings where !warning.isHazard {
             let diagnostic = diagnostics.makeDiagnostic(
                 at: warning.position, warning.text, didYouMean: warning.suggestion)
             if self.seenWarnings.insert(diagnostic).inserted { self.warnings.append(diagnostic) }
+        }
+        return warnings.filter(\.isHazard).map {
+            JobHazard(key: key, field: .schedule, problem: $0.text, remedy: "correct or remove it")
         }
     }
 }

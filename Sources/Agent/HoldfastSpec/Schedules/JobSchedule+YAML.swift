@@ -13,7 +13,8 @@ extension JobSchedule {
         func instant(_ time: WallTime) -> YAMLNode {
             .string(TimestampFormat.format(time, zone: .utc))
         }
-        var zone: YAMLNode? = self.zone == defaults.zone ? nil : .string(self.zone)
+        // A file must name the zone of a time of day, unless all machines are in UTC.
+        var zone: YAMLNode? = .string(self.zone)
         func expressions(_ texts: [String]) -> YAMLNode {
             texts.count == 1 ? .string(texts[0]) : .list(texts.map { .string($0) })
         }
@@ -26,6 +27,7 @@ extension JobSchedule {
             }
         case .every(let period, let anchor):
             fields.append(("every", duration(period)))
+            if self.zone == defaults.zone, self.dailyWindow == nil { zone = nil }
             if anchor.milliseconds != 0 { fields.append(("anchor", instant(anchor))) }
         }
         if let zone { fields.append(("timezone", zone)) }

@@ -14,28 +14,13 @@ extension ScheduleParser {
                 "'missed: all' cannot be combined with 'overlap: replace', because each "
                     + "catch-up run would stop the previous one", didYouMean: "'overlap: queue'")
         }
-        self.checkCatchUpWindow(schedule.missed)
         self.checkQueueAge(schedule)
-    }
-
-    private mutating func checkCatchUpWindow(_ missed: MissedTickPolicy) {
-        guard missed.run != .none, missed.within < missed.maximumAge,
-            let position = self.position(of: "within", in: "missed")
-        else { return }
-        let oldest = DurationFormat.format(missed.maximumAge)
-        self.warnings.append(
-            ScheduleWarning(
-                position,
-                "'within' is \(DurationFormat.format(missed.within)) but is treated as "
-                    + "\(oldest), the minimum that allows for a failover",
-                "'within: \(oldest)'"
-            ))
     }
 
     /// Warns if `max_age` is shorter than the `within` of the `missed` policy, so that a queued
     /// tick would be dropped earlier.
     private mutating func checkQueueAge(_ schedule: JobSchedule) {
-        guard schedule.missed.run != .none, case .queue(_, let age?) = schedule.overlap,
+        guard schedule.missed.run == .once, case .queue(_, let age?) = schedule.overlap,
             age < schedule.missed.maximumAge,
             let position = self.position(of: "max_age", in: "overlap")
         else { return }
@@ -46,12 +31,8 @@ extension ScheduleParser {
                 $0.line > 0 ? " (\($0.text))" : ""
             } ?? " by default")
         let consequence =
-            schedule.missed.run == .all
-            ? "it is treated as \(oldest), because catch-up ticks can already be that "
-                + "old when they are queued"
-            : "a missed tick normally runs until it is \(oldest) old, but a queued one "
-                + "is skipped once it is older than "
-                + DurationFormat.format(age)
+            "a missed tick normally runs until it is \(oldest) old, but a queued one "
+            + "is skipped once it is older than " + DurationFormat.format(age)
         self.warnings.append(
             ScheduleWarning(
                 position,

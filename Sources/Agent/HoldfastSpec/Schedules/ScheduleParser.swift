@@ -221,7 +221,7 @@ struct ScheduleParser {
             if parsed.dependsOnKey {
                 self.hashedExpressions.append(text)
             } else {
-                self.warnings += parsed.lints.map {
+                self.warnings += parsed.lints.filter { !$0.isMistake }.map {
                     ScheduleWarning($0, of: name, at: text.position)
                 }
             }
@@ -461,7 +461,6 @@ struct ScheduleParser {
         let validator = ScheduleValidator(
             schedule: schedule, rules: rules, rulePosition: self.rulePosition,
             hashedExpressions: self.hashedExpressions,
-            timeoutPosition: self.table["timeout"]?.position ?? self.rulePosition,
             missedPosition: self.position(of: "max", in: "missed") == nil
                 ? self.table["missed"]?.position : nil)
         guard self.hashedExpressions.isEmpty else {

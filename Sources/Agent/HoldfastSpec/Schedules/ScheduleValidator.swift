@@ -9,6 +9,8 @@ struct ScheduleWarning: Sendable {
     var position: SourcePosition
     var text: String
     var suggestion: String?
+    /// Whether no new or changed job may have the setting.
+    var isHazard = false
 
     init(_ position: SourcePosition, _ text: String, _ suggestion: String?) {
         self.position = position
@@ -34,7 +36,6 @@ struct ScheduleValidator: Sendable {
     var rulePosition: SourcePosition
     /// The cron expressions that contain `H`, each at the position of its first character.
     var hashedExpressions: [Located<String>]
-    var timeoutPosition: SourcePosition
     /// The position of the `missed` field, or `nil` if it is absent or sets `max`.
     var missedPosition: SourcePosition?
 
@@ -63,24 +64,14 @@ struct ScheduleValidator: Sendable {
             if lint.kind == .neverFires, calendar.schedule.previous(before: now) == nil {
                 diagnostics.report(self.rulePosition, text, didYouMean: lint.suggestion)
             } else {
-                warnings.append(ScheduleWarning(self.rulePosition, text, lint.suggestion))
+                var warning = ScheduleWarning(self.rulePosition, text, lint.suggestion)
+                warning.isHazard =
+                    lint.kind == .neverFires && calendar.schedule.next(after: now) != nil
+                warnings.append(warning)
             }
         }
         warnings += self.missedTickWarnings(calendar.schedule, after: now, hashNote)
-        warnings += self.dstDriftWarnings(after: now)
-        guard let timeout = self.schedule.timeout,
-            let (gap, tick) = calendar.schedule.shortestGap(after: now), timeout > gap
-        else { return warnings }
-        warnings.append(
-            ScheduleWarning(
-                self.timeoutPosition,
-                hashNote + "'timeout' is longer than the \(DurationFormat.format(gap)) between the "
-                    + "tick at \(TimestampFormat.format(tick, zone: self.rules)) and the next "
-                    + "one; if the run is still active, the next tick "
-                    + "\(self.schedule.overlap.consequence)",
-                "'timeout: \(DurationFormat.format(gap))'"
-            ))
-        return warnings
+        return warnings + self.dstDriftWarnings(after: now)
     }
 
     /// Warns that an interval of whole days does not keep its time of day in a time zone with DST.
@@ -128,11 +119,12 @@ struct ScheduleValidator: Sendable {
     /// Returns the warnings for a cron expression that contains `H`, which can differ for each key.
     private func expressionWarnings(for key: Key, _ hashNote: String) -> [ScheduleWarning] {
         self.hashedExpressions.flatMap { text in
-            ((try? CronParser.parse(text.value, key: key))?.lints ?? []).map { lint in
-                var lint = lint
-                lint.reason = hashNote + lint.reason
-                return ScheduleWarning(lint, of: "cron", at: text.position)
-            }
+            ((try? CronParser.parse(text.value, key: key))?.lints ?? []).filter { !$0.isMistake }
+                .map { lint in
+                    var lint = lint
+                    lint.reason = hashNote + lint.reason
+                    return ScheduleWarning(lint, of: "cron", at: text.position)
+                }
         }
     }
 }

@@ -13,6 +13,8 @@ struct YAMLEvent {
 
     var kind: Kind
     var position: SourcePosition
+    /// The position after the event's last character.
+    var end: SourcePosition
 }
 
 /// The anchor (`&anchor`) and tag (`!tag`) of a YAML node.
@@ -54,7 +56,9 @@ struct YAMLEventStream: ~Copyable {
         var event = yaml_event_t()
         guard yaml_parser_parse(self.parser, &event) == 1 else { throw self.syntaxError() }
         defer { yaml_event_delete(&event) }
-        return YAMLEvent(kind: Self.kind(of: event), position: Self.position(event.start_mark))
+        return YAMLEvent(
+            kind: Self.kind(of: event), position: Self.position(event.start_mark),
+            end: Self.position(event.end_mark))
     }
 
     private static func kind(of event: yaml_event_t) -> YAMLEvent.Kind {
@@ -115,10 +119,27 @@ struct YAMLEventStream: ~Copyable {
                     position: position,
                     message: "invalid YAML: indent with spaces, not tabs")
             }
-            return self.shellFieldError(position) ?? self.missingQuotesError(position)
+            return self.noBreakSpaceError(near: position) ?? self.shellFieldError(position)
+                ?? self.missingQuotesError(position)
                 ?? YAMLSyntaxError(
                     position: position, message: "invalid YAML: \(problem)\(self.context())")
         }
+    }
+
+    /// Returns a specific error if parsing failed on or just after a line with a no-break space where YAML needs a space.
+    private func noBreakSpaceError(near position: SourcePosition) -> YAMLSyntaxError? {
+        let lines = self.bytes.split(
+            separator: 0x0A, maxSplits: position.line, omittingEmptySubsequences: false)
+        for (index, line) in lines.prefix(position.line).enumerated().suffix(2) {
+            let scalars = Array(String(decoding: line, as: UTF8.self).unicodeScalars)
+            guard let column = scalars.firstIndex(of: "\u{A0}"),
+                column == 0 || " :-".unicodeScalars.contains(scalars[column - 1])
+            else { continue }
+            return YAMLSyntaxError(
+                position: SourcePosition(line: index + 1, column: column + 1),
+                message: "invalid YAML: replace this no-break space (U+00A0) with a space")
+        }
+        return nil
     }
 
     /// Returns a specific error if parsing failed in a `shell:` value that contains YAML special

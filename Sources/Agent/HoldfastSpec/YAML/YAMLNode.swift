@@ -16,8 +16,21 @@ struct YAMLNode: Sendable {
         var value: YAMLNode
     }
 
+    /// A way in which YAML changes an unquoted scalar.
+    enum Misreading: Sendable {
+        /// A leading `!` is a tag.
+        case droppedBang
+        /// A `#word` follows it, which is a comment.
+        case cutAtHash
+        /// It has several lines, and begins below its field's name, unlike a line that a generator has wrapped.
+        case joinedLines
+        /// It begins or ends with a no-break space, which is part of it.
+        case noBreakSpace
+    }
+
     var content: Content
     var position: SourcePosition
+    var misreading: Misreading?
 
     init(_ content: Content, at position: SourcePosition) {
         self.content = content

@@ -12,6 +12,24 @@ struct YAMLParser {
 
     private var anchors: [String: SizedNode] = [:]
     private var aliasBytes = 0
+    /// The positions of the blanks that a `#word` follows.
+    private let hashWords: Set<SourcePosition>
+
+    private init(_ text: [UInt8]) {
+        var found: Set<SourcePosition> = []
+        var (position, firstBlank) = (SourcePosition(line: 1, column: 1), SourcePosition?.none)
+        for (index, byte) in text.enumerated() where byte & 0xC0 != 0x80 {
+            if byte == UInt8(ascii: "#"), let firstBlank,
+                text[index...].first(where: { $0 != UInt8(ascii: "#") }) ?? 0 > 0x20
+            {
+                found.insert(firstBlank)
+            }
+            firstBlank = byte == 0x20 || byte == 0x09 ? firstBlank ?? position : nil
+            position.column += 1
+            if byte == 0x0A { position = SourcePosition(line: position.line + 1, column: 1) }
+        }
+        self.hashWords = found
+    }
 
     /// Parses a YAML document, or returns `nil` after reporting an error.
     ///
@@ -60,7 +78,7 @@ struct YAMLParser {
         let result = bytes.withUnsafeBufferPointer { buffer in
             Result<YAMLNode, YAMLSyntaxError> { () throws(YAMLSyntaxError) -> YAMLNode in
                 var events = try YAMLEventStream(buffer)
-                var parser = Self()
+                var parser = Self(bytes)
                 return try parser.parseDocument(&events, suggestedFirstLine: firstLine)
             }
         }
@@ -94,7 +112,12 @@ struct YAMLParser {
         case .alias(let name):
             return try self.expandAlias(name, at: event.position, depth: depth)
         case .scalar(let text, let isString, let properties):
-            let node = YAMLNode(.scalar(text, isString: isString), at: event.position)
+            var node = YAMLNode(.scalar(text, isString: isString), at: event.position)
+            if !isString, properties.tag == "!" {
+                node.misreading = .droppedBang
+            } else if !isString, self.hashWords.contains(event.end) {
+                node.misreading = .cutAtHash
+            }
             return try self.applyProperties(
                 SizedNode(node: node, bytes: text.utf8.count + 1, height: 0), properties)
         case .sequenceStart(let properties):
@@ -135,7 +158,13 @@ struct YAMLParser {
             let event = try events.next()
             if case .mappingEnd = event.kind { break }
             let key = try self.parseNode(event, &events, depth: depth)
-            let value = try self.parseNode(events.next(), &events, depth: depth)
+            let next = try events.next()
+            var value = try self.parseNode(next, &events, depth: depth)
+            if case .scalar(_, isString: false, _) = next.kind,
+                next.position.line > event.end.line, next.end.line > next.position.line
+            {
+                value.node.misreading = value.node.misreading ?? .joinedLines
+            }
             pairs.append(YAMLNode.Pair(key: key.node, value: value.node))
             bytes += key.bytes + value.bytes
             height = max(height, key.height, value.height)
@@ -147,7 +176,7 @@ struct YAMLParser {
     private mutating func applyProperties(
         _ sizedNode: SizedNode, _ properties: YAMLProperties
     ) throws(YAMLSyntaxError) -> SizedNode {
-        // Allow the non-specific tag "!", which only marks a scalar as a string.
+        // The tag "!" only marks a scalar as a string. A stored job can have it (C42).
         if let tag = properties.tag, tag != "!" {
             throw YAMLSyntaxError(
                 position: sizedNode.node.position,

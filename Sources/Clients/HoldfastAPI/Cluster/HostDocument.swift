@@ -45,6 +45,8 @@ package struct HostDocument: Codable, Hashable, Sendable {
     package var isWitness: Bool?
     /// The version of the host's agent, if known.
     package var version: String?
+    /// The time zone of the host's machine when its agent started. It is absent for UTC, and empty if it has no name.
+    package var timeZone: String?
     /// The fingerprint of the host key, as 32 hexadecimal digits.
     package var key: String?
     /// `true` if the host is drained and accepts no jobs, and absent otherwise.
@@ -85,6 +87,7 @@ package struct HostDocument: Codable, Hashable, Sendable {
         case running
         case isVoter = "voter"
         case version, key
+        case timeZone = "timezone"
         case isReplica = "is_replica"
         case isStandby = "is_standby"
         case isWitness = "is_witness"

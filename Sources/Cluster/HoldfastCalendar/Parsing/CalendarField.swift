@@ -95,8 +95,10 @@ enum CalendarField: String {
     {
         guard self != .year, step > 1 else { return nil }
         guard step <= end - start else {
+            // A step such as 24 for the hour is exactly the interval that results.
+            guard step != self.wildcardRange.count else { return nil }
             return ScheduleLint(
-                kind: .unevenStep, offset: offset,
+                kind: .excessiveStep, offset: offset,
                 reason: "a step of \(step) exceeds the range, so only one \(self.rawValue) matches")
         }
         guard end >= self.hashRange.upperBound else { return nil }

@@ -64,7 +64,7 @@ package enum CronParser {
                     reason: "both the day of the month and the day of the week are set, so the "
                         + "job runs when either one matches"))
         }
-        if let lint = Self.minuteLint(words) { lints.append(lint) }
+        lints += [Self.minuteLint(words), Self.dayLint(words)].compactMap(\.self)
         let pattern = CalendarPattern(
             months: fields[4].numbers,
             days: CalendarDayRule(
@@ -131,6 +131,14 @@ package enum CronParser {
                     offset: offset, reason: "a cron shorthand must begin with '@'", suggestion: name
                 )
             }
+            let clock = first.split(separator: ":").map { UInt8($0) }
+            if words.count == 1, clock.count == 2, let hour = clock[0], let minute = clock[1],
+                hour < 24, minute < 60
+            {
+                throw ScheduleSyntaxError(
+                    offset: offset, reason: "a time of day is no cron expression",
+                    suggestion: "\(minute) \(hour) * * *")
+            }
             if first == "every" { throw Self.intervalError(offset: offset) }
         }
         switch words.count {
@@ -141,12 +149,14 @@ package enum CronParser {
             let intendedFields = words.flatMap { word in
                 word.allSatisfy { $0 == "*" } ? word.map { String($0) } : [word.text]
             }
+            let padded = (intendedFields + repeatElement("*", count: 5)).prefix(5).joined(
+                separator: " ")
+            let isValid = (try? Self.parse(padded, key: Key("a"))) != nil
             throw ScheduleSyntaxError(
                 offset: words[words.count - 1].endIndex,
                 reason: "expected 5 fields (minute, hour, day of the month, month, day of the "
                     + "week), but found \(words.count)",
-                suggestion: (intendedFields + repeatElement("*", count: 5)).prefix(5).joined(
-                    separator: " "))
+                suggestion: isValid ? padded : nil)
         default:
             throw ScheduleSyntaxError(
                 offset: words[6].startIndex,
@@ -162,6 +172,30 @@ package enum CronParser {
         // The names of months and days have three letters, and the extensions have fewer.
         return words.count == 5 && !text.contains { "?#".contains($0) }
             && text.split { !$0.isLetter }.allSatisfy { $0.count >= 3 }
+    }
+
+    /// Finds day fields that other schedulers read differently.
+    private static func dayLint(_ words: [ArraySlice<Unicode.Scalar>]) -> ScheduleLint? {
+        let (day, weekday) = (words[words.count - 3], words[words.count - 1])
+        if day.text == "?", weekday.split(separator: ",").contains(where: Self.numbersWeekday) {
+            return ScheduleLint(
+                kind: .quartzWeekday, offset: weekday.startIndex,
+                reason: "the '?' suggests Quartz, where Sunday is 1, but here Monday is 1")
+        }
+        let texts = [day.text, weekday.text]
+        guard texts.contains(where: { $0.hasPrefix("*/") }),
+            !texts.contains(where: ["*", "?", "*/1"].contains)
+        else { return nil }
+        return ScheduleLint(
+            kind: .bothDays, offset: day.startIndex,
+            reason:
+                "the job runs only on days that match both day fields, as in cron; in Kubernetes, either one is enough"
+        )
+    }
+
+    /// Returns whether an item such as `2-6` or `6#3`, unlike `FRI#3`, has the number of a weekday.
+    private static func numbersWeekday(_ item: ArraySlice<Unicode.Scalar>) -> Bool {
+        item.prefix { $0 != "#" && $0 != "/" }.contains { ("0"..."9").contains($0) }
     }
 
     /// Warns about `*` as the minute of single hours or of a single day.

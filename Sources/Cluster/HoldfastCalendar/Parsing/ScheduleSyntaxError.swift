@@ -20,8 +20,14 @@ package struct ScheduleSyntaxError: Error, Hashable, Sendable {
 package struct ScheduleLint: Hashable, Sendable {
     package enum Kind: Hashable, Sendable {
         case neverFires
-        /// A step does not divide its field's range evenly, or exceeds the range.
+        /// A step does not divide its field's range evenly.
         case unevenStep
+        /// A step exceeds its field's range, as in `*/90 * * * *`.
+        case excessiveStep
+        /// The expression has the `?` of Quartz, which numbers the weekdays differently.
+        case quartzWeekday
+        /// One day field is a step from `*`, so both fields must match.
+        case bothDays
         case timeChange
         /// The minute is `*` although the other fields suggest a single run, as in `* 2 * * *`.
         case everyMinuteByAccident
@@ -36,6 +42,11 @@ package struct ScheduleLint: Hashable, Sendable {
     package var offset: Int?
     package var reason: String
     package var suggestion: String?
+
+    /// Whether the expression certainly does not mean what it seems to, and has a clear spelling.
+    package var isMistake: Bool {
+        [.excessiveStep, .quartzWeekday].contains(self.kind)
+    }
 }
 
 /// The result of parsing a cron or calendar expression: the pattern and any warnings.

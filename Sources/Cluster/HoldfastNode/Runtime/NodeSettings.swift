@@ -15,6 +15,8 @@ package struct NodeSettings: Sendable {
     package var address: String
     /// The software version of this agent, which it publishes in its session record.
     package var release = ""
+    /// The time zone of this machine unless it is UTC, which the agent publishes in its session record.
+    package var timeZone: String?
     /// The user of jobs that specify none, for error messages.
     package var defaultJobUser: String?
     /// The lease settings of the host configuration.

@@ -247,7 +247,8 @@ struct LocalSession: Sendable {
         return SessionHostMetadata(
             labels: labels.map { SessionLabel(name: $0.name, value: $0.value) },
             address: self.address, leaseDuration: self.settings.configuredLease.leaseDuration,
-            release: self.settings.release, reachesStore: self.reachesStore)
+            release: self.settings.release, reachesStore: self.reachesStore,
+            timeZone: self.settings.timeZone)
     }
 
     /// Returns the change that updates this host's metadata in its session record, or `nil` if the

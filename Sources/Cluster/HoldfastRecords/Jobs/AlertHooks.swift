@@ -325,6 +325,7 @@ extension JobSpec {
         var other = other
         other.alertHooks = self.alertHooks
         other.summary = self.summary
+        other.isLiteral = self.isLiteral
         other.role = self.role
         other.successCodes = self.successCodes
         other.dependencies = self.dependencies

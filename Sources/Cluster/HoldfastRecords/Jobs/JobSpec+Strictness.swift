@@ -51,7 +51,7 @@ extension JobSpec {
 
     // MARK: The stored form
 
-    /// The success codes, with three flags in the number of repetitions or in the order.
+    /// The success codes, with four flags in the number of repetitions or in the order.
     ///
     /// 1.0.0-rc3 rejects a new field, and restarts a job whose file it reads differently from the
     /// stored definition. It makes an exception for these codes, and only looks them up. A long
@@ -60,7 +60,7 @@ extension JobSpec {
         get {
             let flags =
                 (self.isStrict ? 1 : 0) | (self.allowsOutsideWork ? 2 : 0)
-                | (self.freezesWithoutLimit ? 4 : 0)
+                | (self.freezesWithoutLimit ? 4 : 0) | (self.isLiteral ? 8 : 0)
             let codes = self.successCodes
             guard flags != 0, let first = codes.first else { return codes }
             return codes.count > flags
@@ -74,6 +74,7 @@ extension JobSpec {
             (self.isStrict, self.allowsOutsideWork, self.freezesWithoutLimit) = (
                 flags & 1 != 0, flags & 2 != 0, flags & 4 != 0
             )
+            self.isLiteral = flags & 8 != 0
         }
     }
 }

@@ -29,6 +29,8 @@ package struct JobSpec: Hashable, Sendable {
     package var freezesWithoutLimit = false
     /// Whether work that the job hands to a daemon or another machine may outlive its run.
     package var allowsOutsideWork = false
+    /// Whether the commands and variables are meant as written, even where they look like mistakes.
+    package var isLiteral = false
     package var logs: LogPolicy
     /// The policy for processes that outlive the main process, as it is stored.
     ///

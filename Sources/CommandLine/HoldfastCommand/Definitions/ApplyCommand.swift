@@ -69,15 +69,17 @@ struct ApplyCommand: ParsableCommand {
 
     func run() throws {
         var declaration = try self.sources.read()
-        let (file, jobs) = (declaration.file, declaration.jobs)
         declaration.sets.overrides = self.yes
         let client = try self.options.connection.client()
+        let hazards = try declaration.file.hazards(asking: client)
+        declaration.object(to: hazards)
+        let (file, jobs) = (declaration.file, declaration.jobs)
         try file.checkDependencies(client)
         let options = try self.options.deploymentOptions(autoRevert: self.autoRevert)
         let watcher: DeploymentWatcher
         do {
             let deletions = try self.confirmDeletions(&declaration, client)
-            Output.notes(file.localWarnings)
+            Output.notes(file.warnings)
             Output.noteNextTicks(of: file)
             client.warnOfHold()
             watcher = try DeploymentWatcher(of: file.file, client) { [sets = declaration.sets] in
@@ -91,6 +93,12 @@ struct ApplyCommand: ParsableCommand {
             throw self.sources.completing(
                 client.explainingEarlierAgent(refusal), others: flags + self.options.words)
         }
+        Output.notes(
+            hazards.diagnostics.map { error in
+                var note = error
+                note.message = "the next change will be refused: " + error.message
+                return note
+            })
         Output.notes(file.overlapNotes(watcher.rows.map { ($0.key, $0.typicalDurationSeconds) }))
         Self.list(
             watcher.rows.filter { $0.outcome == .deleted }.map(\.key),

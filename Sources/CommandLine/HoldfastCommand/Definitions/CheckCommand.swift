@@ -15,8 +15,8 @@ struct CheckCommand: ParsableCommand {
             treat them as errors. With --cluster, every host that may run a job is checked \
             instead, and anything that is missing there is an error.
 
-            A setting with which a job could run twice or lose data is an error, such as a command \
-            that hands work to a daemon without 'outside_work: allow'. Every job counts as new. \
+            A setting with which a job could run twice, lose data or not do what it says is an \
+            error, such as bash syntax in 'shell'. Notes only inform. Every job counts as new. \
             With --cluster, a job that the cluster has in the same form is accepted, as by 'apply'.
 
             A host configuration is recognized by its fields. Check it as root on its own host, \
@@ -75,7 +75,10 @@ struct CheckCommand: ParsableCommand {
 
     /// Returns the errors that apply only to new and changed jobs.
     private func hazardErrors(of file: JobsFile) throws -> [String] {
-        let errors = file.hazardErrors()
+        let hazards =
+            try file.hazards(asking: self.cluster ? self.connection.client() : nil)
+            + file.chainErrors
+        let errors = hazards.diagnostics
         // Only the cluster knows which jobs are new, and which directories its other jobs have.
         let usesHost = file.jobs.contains {
             $0.spec.number != nil || !$0.spec.plan.directories.isEmpty
@@ -84,9 +87,11 @@ struct CheckCommand: ParsableCommand {
         let jobs = file.jobs.map { ApplyRequest.Job(key: $0.key.text, job: JobDocument($0.spec)) }
         var sets = ApplyRequest.Sets()
         sets.overrides = true
+        var declaration = JobSetOptions.Declaration(file: file, jobs: jobs, sets: sets)
+        declaration.object(to: hazards)
         let plan: PlanDocument
         do {
-            plan = try self.connection.client().plan(.init(file: file, jobs: jobs, sets: sets))
+            plan = try self.connection.client().plan(declaration)
         } catch let failure as APIFailure where failure.exitStatus == .notPermitted {
             return errors.map(\.description)
         }
@@ -95,7 +100,8 @@ struct CheckCommand: ParsableCommand {
         else { return [] }
         let changed = Set(
             plan.jobs.filter { $0.outcome != .unchanged }.map { ByteEqualString($0.key) })
-        let own = file.hazardErrors { changed.contains(ByteEqualString($0.text)) }
+        let own = hazards.filter { changed.contains(ByteEqualString($0.hazard.key.text)) }
+            .diagnostics
         return own.isEmpty
             ? ["\(file.file): \(refusal.summary): \(refusal.why); \(refusal.next)"]
             : own.map(\.description)
@@ -111,7 +117,7 @@ struct CheckCommand: ParsableCommand {
             throw ExitCode(ExitStatusCode.negative.rawValue)
         }
         Output.notes(
-            jobs.localWarnings + jobs.advice + (self.cluster ? [] : jobs.externalDependencyNotes),
+            jobs.warnings + jobs.advice + (self.cluster ? [] : jobs.externalDependencyNotes),
             all: self.allNotes)
         Output.noteNextTicks(of: jobs, all: self.allNotes)
         let hazards = try self.hazardErrors(of: jobs)

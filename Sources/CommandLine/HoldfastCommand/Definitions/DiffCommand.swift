@@ -44,10 +44,11 @@ struct DiffCommand: ParsableCommand {
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
-        let declaration = try self.sources.read()
+        var declaration = try self.sources.read()
         let client = try self.connection.client()
+        declaration.object(to: try declaration.file.hazards(asking: client))
         try declaration.file.checkDependencies(client)
-        Output.notes(declaration.file.localWarnings)
+        Output.notes(declaration.file.warnings)
         var plan = try client.plan(declaration, showsEnvironment: self.environment.showEnv)
         let refusal = plan.refusal.map {
             self.sources.completing(APIFailure(status: 409, document: $0))

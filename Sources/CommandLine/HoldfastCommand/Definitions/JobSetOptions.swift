@@ -10,8 +10,20 @@ struct JobSetOptions: ParsableArguments {
     /// The parsed files, and the request that declares their jobs.
     struct Declaration {
         let file: JobsFile
-        let jobs: [ApplyRequest.Job]
+        var jobs: [ApplyRequest.Job]
         var sets: ApplyRequest.Sets
+
+        /// Adds the first hazard of each job to the request, because only the cluster knows which jobs are new.
+        mutating func object(to hazards: [JobsFile.LocatedHazard]) {
+            let first = Dictionary(hazards.map { (ByteEqualString($0.hazard.key.text), $0) }) {
+                first, _ in first
+            }
+            for index in self.jobs.indices {
+                self.jobs[index].objection = first[ByteEqualString(self.jobs[index].key)].map {
+                    .init(why: $0.why, hint: $0.hazard.remedy)
+                }
+            }
+        }
     }
 
     @Argument(help: JobsFileInputs.argumentHelp, completion: .file(extensions: ["yaml", "yml"]))

@@ -6,12 +6,17 @@ internal import HoldfastRecords
 internal import HoldfastSpec
 
 extension JobsFile {
-    /// The parser's warnings, and notes about schedules that use UTC although this machine does not.
-    var localWarnings: [Diagnostic] {
-        let local = RelativeTimeFormatter.local
-        return self.warnings
-            + self.timeZoneNotes(
-                in: local.zone, named: RelativeTimeFormatter.localZoneName, now: local.now)
+    /// Returns the hazards of the jobs, given the time zones of this machine and, with a client, of the hosts.
+    func hazards(asking client: HoldfastClient?) throws -> [LocatedHazard] {
+        guard self.omitsTimeZone else { return self.hazards() }
+        if let zone = MachineTimeZone.nameUnlessUTC {
+            return self.hazards(beside: LocalTime(machine: "this machine", zone: zone))
+        }
+        let hosts = try client?.send(.listHosts).hosts.filter { $0.state != .removed } ?? []
+        let others = hosts.compactMap { host in
+            host.timeZone.map { LocalTime(machine: "the host \(host.host)", zone: $0) }
+        }
+        return self.hazards(beside: others.first)
     }
 
     /// Returns a note for each scheduled job whose typical run time, as reported by the cluster,
@@ -62,7 +67,7 @@ extension Output {
         }
     }
 
-    /// Prints notes about settings in a jobs file that are valid but probably unintended.
+    /// Prints notes about what the settings in a jobs file will do.
     ///
     /// If more than three notes differ only in names and numbers, prints the first one with a
     /// count, unless `all` is set.

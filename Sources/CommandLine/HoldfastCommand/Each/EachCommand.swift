@@ -180,6 +180,11 @@ struct EachCommand: TimeLimitedCommand, Sendable {
                     summary: "cannot run the command", why: handoff.problem, next: handoff.remedy,
                     exitStatus: .badData)
             }
+            if let mistake = ShellScriptMistake(in: self.command) {
+                throw CommandFailure(
+                    summary: "cannot run the command", why: "the script " + mistake.problem,
+                    next: mistake.remedy, exitStatus: .badData)
+            }
             Output.noteLiteralVariables(in: self.command, self.options.environment)
             if let column = EachTemplate(self.command).columnPlaceholder {
                 Output.error("warning: \(column) is not replaced; use {} for the line")

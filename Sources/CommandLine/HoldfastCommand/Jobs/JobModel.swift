@@ -78,6 +78,7 @@ struct JobModel {
             memoryBytes: job.plan.limits.memoryBytes ?? plan.limits.memoryBytes,
             milliCPUs: job.plan.limits.milliCPUs ?? plan.limits.milliCPUs, pids: plan.limits.pids)
         job.allowsOutsideWork = job.allowsOutsideWork || model.allowsOutsideWork
+        job.isLiteral = model.isLiteral
         job.plan.ulimits = plan.ulimits
         job.plan.capabilities = plan.capabilities
         job.plan.protections = plan.protections

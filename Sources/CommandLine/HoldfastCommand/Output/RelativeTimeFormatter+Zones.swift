@@ -1,5 +1,4 @@
 internal import ArgumentParser
-internal import Glibc
 internal import HoldfastAPI
 internal import HoldfastCalendar
 internal import HoldfastCore
@@ -12,35 +11,8 @@ internal import HoldfastSpec
 /// machine's.
 extension RelativeTimeFormatter {
     static var local: RelativeTimeFormatter {
-        RelativeTimeFormatter(zone: Self.localZone, now: Formatting.now)
+        RelativeTimeFormatter(zone: MachineTimeZone.rules, now: Formatting.now)
     }
-
-    /// The name of this machine's time zone in the tz database, or `nil` if it has none.
-    static var localZoneName: String? {
-        var buffer = [CChar](repeating: 0, count: Int(PATH_MAX))
-        let count = max(0, readlink("/etc/localtime", &buffer, buffer.count))
-        let text =
-            getenv("TZ").map { String(String(cString: $0).drop { $0 == ":" }) }
-            ?? String(decoding: buffer.prefix(count).map(UInt8.init(bitPattern:)), as: UTF8.self)
-        let name = text.split(separator: "/").split(separator: "zoneinfo").last?
-            .joined(separator: "/")
-        return name.flatMap { try? TimeZoneDatabase.system.load($0).name.text }
-    }
-
-    private static let localZone: TimeZoneRules = {
-        let name = getenv("TZ").map { String(String(cString: $0).drop { $0 == ":" }) }
-        let path = name.map { $0.hasPrefix("/") ? $0 : "\(TimeZoneDatabase.system.path)/\($0)" }
-        if let zone = try? TimeZoneFileParser.parse(
-            BoundedFileReader.read(path ?? "/etc/localtime"), name: .utc)
-        {
-            return zone
-        }
-        // TZ may also be a POSIX rule instead of a zone name. Let the C library interpret it.
-        var (now, parts) = (time(nil), tm())
-        localtime_r(&now, &parts)
-        return TimeZoneRules(
-            name: .utc, firstOffsetSeconds: parts.tm_gmtoff, transitions: [], rule: nil)
-    }()
 
     /// Returns a formatter for the named time zone.
     ///

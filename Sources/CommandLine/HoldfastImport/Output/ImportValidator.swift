@@ -76,6 +76,20 @@ enum ImportValidator {
                     "outside_work", "allow", line, remark: "The work can outlive its run.")
                 jobs[index].warn(line, "\(hazard.problem).")
             }
+            // The original ran the same text, with the same shell or none.
+            let hazards = JobHazard.find(in: [(definition.key, spec)])
+            spec.isLiteral = true
+            let remaining = JobHazard.find(in: [(definition.key, spec)])
+            if let hazard = hazards.first(where: { !remaining.contains($0) }) {
+                let line = jobs[index].command?.line ?? jobs[index].origin
+                jobs[index].set("literal", "true", line, remark: "as in the original")
+                let advice = "As in the original, \(hazard.problem). Check that this is meant."
+                if JobHazard.scripts(of: definition.key, definition.spec).contains(hazard) {
+                    jobs[index].warn(line, advice)
+                } else {
+                    jobs[index].note(line, advice)
+                }
+            }
             specs.append((definition.key, spec))
             owners[definition.key] = index
         }

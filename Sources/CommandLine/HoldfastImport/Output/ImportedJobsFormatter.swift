@@ -6,7 +6,7 @@ struct ImportedJobsFormatter {
     private static let fieldOrder = """
         description command shell schedule user group directory env env_file umask nice hosts \
         start depends_on runtime_directory state_directory pre_start pid_file port ready health \
-        reload success_codes restart stop leftovers outside_work ulimits limits capabilities \
+        reload success_codes restart stop leftovers outside_work literal ulimits limits capabilities \
         protect logs on_failure
         """.words
     private static let introduction = """

@@ -122,6 +122,10 @@ struct EnvironmentFileScanner {
                 }
                 if let escaped, escaped != Self.newline { self.statement.value.append(escaped) }
             } else if try !self.insertReference(after: byte) {
+                if byte == 0xC2, self.rest.first == 0xA0 {
+                    self.doubt(
+                        "a no-break space (U+00A0) is outside quotes; replace it with a space")
+                }
                 self.statement.value.append(byte)
             }
             if !Self.isBlank(byte) { end = self.statement.value.count }

@@ -73,6 +73,7 @@ struct JobGenerator {
         if self.oneIn(2) { spec.stop = StopPolicy(signal: 2, grace: Limits.jobDuration) }
         if self.oneIn(2) { spec.freezeLimit = Limits.jobDuration }
         spec.allowsOutsideWork = self.count.isMultiple(of: 3)
+        spec.isLiteral = self.count.isMultiple(of: 5)
         if self.oneIn(2) { spec.logs = LogPolicy(fileBytes: 1 << 30, fileCount: 100) }
         if self.oneIn(3) { spec.alertHooks.onFailure = self.command(bytes / 2, limit: 100) }
         if self.oneIn(3) { spec.alertHooks.onRecovery = self.command(bytes / 2, limit: 100) }

@@ -56,10 +56,11 @@ final class ChildProcess {
         posix_spawnattr_setsigmask(&attributes, &emptyMask)
         posix_spawnattr_setflags(
             &attributes, Self.setsidFlag | Int16(POSIX_SPAWN_SETSIGMASK))
-        let variables = [
-            "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
-            "SWIFT_BACKTRACE=enable=no", "HOLDFAST_MIN_HEALTHY_TIME=1s",
-        ]
+        let variables =
+            [
+                "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+                "SWIFT_BACKTRACE=enable=no", "HOLDFAST_MIN_HEALTHY_TIME=1s",
+            ] + (environment.contains { $0.hasPrefix("TZ=") } ? [] : ["TZ=UTC"])
         var arguments = command.map { strdup($0) } + [nil]
         var values = (variables + environment).map { strdup($0) } + [nil]
         defer { for text in arguments + values { free(text) } }
