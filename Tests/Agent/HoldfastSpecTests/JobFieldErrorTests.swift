@@ -85,8 +85,8 @@ struct JobFieldErrorTests {
             ("user: a\nuser: b", ["f:6:5: 'user' is given twice"]),
             ("? [a]\n: b", ["f:5:7: a field name must be a string, not a list"]),
             (
-                "<<: {user: a}",
-                ["f:5:5: merging with '<<' is not supported; use 'defaults' or a template"]
+                "<<: base",
+                ["f:5:9: '<<' takes a mapping or a list of mappings, such as '<<: *base'"]
             ),
             ("user: [a]", ["f:5:11: 'user' must be a string, not a list"]),
             ("user: a:b", ["f:5:11: 'user' is 'a:b', which is not a valid user or group name"]),

@@ -7,13 +7,8 @@ internal import HoldfastRecords
 extension DiagnosticCollector {
     /// Parses a mapping key as a field name.
     mutating func parseFieldName(_ key: YAMLNode) -> String? {
-        guard case .scalar(let text, let isString) = key.content else {
+        guard case .scalar(let text, _) = key.content else {
             self.report(key.position, "a field name must be a string, not \(key.kind)")
-            return nil
-        }
-        if text == "<<", !isString {
-            self.report(
-                key.position, "merging with '<<' is not supported; use 'defaults' or a template")
             return nil
         }
         return text
@@ -57,7 +52,7 @@ extension DiagnosticCollector {
 
     mutating func parseBool(_ node: YAMLNode, of field: String) -> Bool? {
         guard let text = self.parseString(node, of: field) else { return nil }
-        switch text.value {
+        switch text.value.lowercased() {
         case "true": return true
         case "false": return false
         default:

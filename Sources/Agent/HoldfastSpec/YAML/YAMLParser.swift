@@ -59,7 +59,7 @@ struct YAMLParser {
                 position: SourcePosition(line: problem.line, column: problem.column),
                 message: problem.message)
         }
-        let text = Array(file.text.utf8)
+        let text = JSONAsYAML.escaping(Array(file.text.utf8))
         let directives = text.split(separator: 0x0A, omittingEmptySubsequences: false).enumerated()
             .filter { $0.element.first == UInt8(ascii: "%") }
         if let excess = directives.dropFirst(Limits.yamlDirectiveCount).first {
@@ -89,20 +89,28 @@ struct YAMLParser {
         _ events: inout YAMLEventStream, suggestedFirstLine firstLine: String
     ) throws(YAMLSyntaxError) -> YAMLNode {
         _ = try events.next()
-        guard case .documentStart = try events.next().kind else {
+        var root: YAMLNode?
+        while case let start = try events.next(), case .documentStart = start.kind {
+            let node = try self.parseNode(events.next(), &events, depth: 0).node
+            _ = try events.next()
+            // Templates leave empty documents behind.
+            guard root?.isNull != false || node.isNull else {
+                throw YAMLSyntaxError(
+                    position: start.position,
+                    message: "a second YAML document begins here; only one is allowed")
+            }
+            if root?.isNull != false { root = node }
+        }
+        guard var root else {
             throw YAMLSyntaxError(
                 position: SourcePosition(line: 1, column: 1),
                 message: "the file is empty; begin it with '\(firstLine)'")
         }
-        let root = try self.parseNode(events.next(), &events, depth: 0)
-        _ = try events.next()
-        let end = try events.next()
-        guard case .streamEnd = end.kind else {
-            throw YAMLSyntaxError(
-                position: end.position,
-                message: "a second YAML document begins here; only one is allowed")
+        // As in Compose, these fields only hold anchors.
+        if case .mapping(let pairs) = root.content {
+            root.content = .mapping(pairs.filter { !$0.name.hasPrefix("x-") })
         }
-        return root.node
+        return root
     }
 
     private mutating func parseNode(
@@ -117,6 +125,8 @@ struct YAMLParser {
                 node.misreading = .droppedBang
             } else if !isString, self.hashWords.contains(event.end) {
                 node.misreading = .cutAtHash
+            } else if !isString, [text.first, text.last].contains("\u{A0}") {
+                node.misreading = .noBreakSpace
             }
             return try self.applyProperties(
                 SizedNode(node: node, bytes: text.utf8.count + 1, height: 0), properties)
@@ -170,7 +180,32 @@ struct YAMLParser {
             height = max(height, key.height, value.height)
         }
         return SizedNode(
-            node: YAMLNode(.mapping(pairs), at: start), bytes: bytes, height: height + 1)
+            node: YAMLNode(.mapping(try Self.resolvingMergeKeys(pairs)), at: start), bytes: bytes,
+            height: height + 1)
+    }
+
+    /// Replaces each `<<` with those fields of its mappings that are not set yet.
+    private static func resolvingMergeKeys(_ pairs: [YAMLNode.Pair]) throws(YAMLSyntaxError)
+        -> [YAMLNode.Pair]
+    {
+        func isMergeKey(_ pair: YAMLNode.Pair) -> Bool {
+            if case .scalar("<<", isString: false) = pair.key.content { true } else { false }
+        }
+        guard pairs.contains(where: isMergeKey) else { return pairs }
+        var result = pairs.filter { !isMergeKey($0) }
+        var names = Set(result.map { ByteEqualString($0.name) })
+        for source in pairs.filter(isMergeKey).flatMap(\.value.asList) {
+            guard case .mapping(let merged) = source.content else {
+                throw YAMLSyntaxError(
+                    position: source.position,
+                    message: "'<<' takes a mapping or a list of mappings, such as '<<: *base'")
+            }
+            // A field that one mapping has twice must still be reported.
+            let added = merged.filter { !names.contains(ByteEqualString($0.name)) }
+            names.formUnion(added.map { ByteEqualString($0.name) })
+            result += added
+        }
+        return result
     }
 
     private mutating func applyProperties(
