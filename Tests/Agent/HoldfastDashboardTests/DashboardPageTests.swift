@@ -121,10 +121,4 @@ struct DashboardPageTests {
         let html = Self.text(Self.page().events([event], older: nil))
         #expect(html.contains(">h7<") && html.contains("at 2026-07-01 12:00:00 UTC."))
     }
-
-    @Test("Output loses its terminal colors")
-    func plainOutput() {
-        let bytes = Array("\u{1B}[1;31mred\u{1B}[0m\r\n5%\rnext\u{1B}[".utf8)
-        #expect(OutputExcerpt.plainText(bytes) == "red\n5%\nnext")
-    }
 }

@@ -113,6 +113,24 @@ struct CrontabImportTests {
         #expect(fixture.text.contains("/tab:2: " + line))
     }
 
+    @Test(
+        "An entry with more than five time fields, or a schedule that misleads, is commented out",
+        arguments: [
+            "*/10 * * * * * * /opt/a", "0 0 12 * * ? /opt/a", "0 0 9 * * MON-FRI a",
+            "*/90 * * * * /opt/a",
+        ])
+    func misleadingTimes(line: String) throws {
+        let fixture = try ImportFixture(.crontab, ["tab": line + "\n@daily 7z a b"])
+        #expect(
+            fixture.jobs.map(\.spec.command.last) == ["7z a b"] && fixture.result.warningCount == 1)
+    }
+
+    @Test("A command that only bash would run as meant is kept as it was, with a warning")
+    func bashSyntax() throws {
+        let fixture = try ImportFixture(.crontab, ["tab": "@daily source /a; /opt/b"])
+        #expect(fixture.jobs.map(\.spec.isLiteral) == [true] && fixture.result.warningCount == 1)
+    }
+
     @Test("Only a schedule may hand its work to a daemon, and a service that does is commented out")
     func outsideWork() throws {
         let fixture = try ImportFixture(

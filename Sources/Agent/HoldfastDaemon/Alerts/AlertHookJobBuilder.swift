@@ -48,17 +48,16 @@ struct AlertHookJobBuilder {
         }
         let last = self.node.cache.keys[key]?.record.lastOutcome
         let lastLine = last?.token == token ? last?.details.lastLine : nil
-        var (bytes, text) = ([UInt8](), LogTextFormatter())
-        func append(_ event: LogStreamEvent) {
-            bytes = (bytes + text.bytes(of: event)).suffix(Self.excerptBytes)
-        }
+        var (tail, formatter) = (OutputTail(limit: Self.excerptBytes), LogTextFormatter())
+        func append(_ event: LogStreamEvent) { tail.append(formatter.bytes(of: event)) }
         var (isFinished, cancel) = (false, Cancellation?.none)
         let end = {
             guard !isFinished else { return }
             isFinished = true
             cancel.take()?()
             let line = lastLine.map { "\nlast output of the probe or hook: \($0)" } ?? ""
-            completion(Self.sanitize(bytes[...] + line.utf8))
+            tail.append(line.utf8)
+            completion(tail.text)
         }
         self.node.loop.assumeIsolated().scheduleTask(in: Self.excerptTimeout, end)
         let query = LogQuery(
@@ -78,14 +77,6 @@ struct AlertHookJobBuilder {
     /// about a task.
     private func slot(of update: AlertPolicy.Update) -> Key? {
         update.state.tasks.flatMap { TaskAttempt.key(of: $0.slot, in: update.key) }
-    }
-
-    /// Replaces control characters with spaces.
-    ///
-    /// An environment variable cannot contain NUL, and escape sequences must not reach a terminal.
-    private static func sanitize(_ bytes: ArraySlice<UInt8>) -> String {
-        let kept = bytes.map { $0 >= 0x20 && $0 != 0x7F || $0 == 0x0A || $0 == 0x09 ? $0 : 0x20 }
-        return String(decoding: kept, as: UTF8.self)
     }
 
     /// Returns the job that runs an alert hook.

@@ -234,7 +234,7 @@ final class DashboardPages {
     private func output(_ request: DashboardRequest) throws {
         self.outputs.read(try request.key("key"), run: try request.run(), .plain, for: request) {
             switch $0 {
-            case .success(let bytes): request.api.respond(bytes, type: MediaType.text)
+            case .success(let text): request.api.respond(Array(text.utf8), type: MediaType.text)
             case .failure(let failure): request.fail(failure)
             }
         }
@@ -369,9 +369,9 @@ final class DashboardPages {
 }
 
 extension OutputExcerpt {
-    fileprivate init(_ result: Result<[UInt8], APIFailure>) {
+    fileprivate init(_ result: Result<String, APIFailure>) {
         switch result {
-        case .success(let bytes): self = .text(bytes)
+        case .success(let text): self = .text(text)
         case .failure(let failure) where failure.status == 403: self = .unavailable(failure.next)
         case .failure(let failure):
             self = .unavailable("The output is unavailable: \(failure.why).")

@@ -32,7 +32,7 @@ final class OutputExcerptReader {
     /// The result is a failure with status 403 if the client may not read the job's output.
     func read(
         _ key: Key, run: Token?, _ bounds: Bounds, for request: DashboardRequest,
-        _ completion: @escaping ReplyHandler<[UInt8]>
+        _ completion: @escaping ReplyHandler<String>
     ) {
         let denial = request.denied("cannot show the output of '\(key)'")
         // The other errors of a read can name users, and a non-voter asks a quorum for the key.
@@ -49,7 +49,9 @@ final class OutputExcerptReader {
                         exit: .temporary)))
         }
         self.readCounts[user, default: 0] += 1
-        var (tail, formatter) = (Tail(limit: bounds.bytes), LogTextFormatter())
+        var (tail, formatter) = (
+            OutputTail(limit: bounds.bytes), LogTextFormatter(namesFirstRun: run == nil)
+        )
         var (isFinished, cancel, timer) = (false, Cancellation?.none, Scheduled<Void>?.none)
         func finish(_ failure: APIFailure?) {
             guard !exchange(&isFinished, with: true) else { return }
@@ -57,7 +59,7 @@ final class OutputExcerptReader {
             cancel.take()?()
             self.readCounts[user, default: 1] -= 1
             if self.readCounts[user] == 0 { self.readCounts[user] = nil }
-            completion(failure.map { .failure($0) } ?? .success(tail.bytes))
+            completion(failure.map { .failure($0) } ?? .success(tail.text))
         }
         timer = self.jobs.node.loop.assumeIsolated().scheduleTask(in: bounds.time) {
             tail.append(Array("\n[holdfast: timed out; run 'holdfast logs' for the rest]\n".utf8))
@@ -76,27 +78,5 @@ final class OutputExcerptReader {
             }
         }
         if isFinished { stop() } else { cancel = stop }
-    }
-
-    /// A buffer that keeps the last `limit` bytes.
-    private struct Tail {
-        let limit: Int
-        private var buffer: [UInt8] = []
-        private var totalCount = 0
-
-        init(limit: Int) { self.limit = limit }
-
-        var bytes: [UInt8] {
-            guard self.totalCount > self.limit else { return self.buffer }
-            return "[holdfast: earlier output is omitted]\n".utf8 + self.buffer.suffix(self.limit)
-        }
-
-        mutating func append(_ bytes: [UInt8]) {
-            self.buffer += bytes
-            self.totalCount += bytes.count
-            // Drop old bytes in batches, so that appending stays cheap.
-            guard self.buffer.count > 2 * self.limit else { return }
-            self.buffer.removeFirst(self.buffer.count - self.limit)
-        }
     }
 }

@@ -20,7 +20,7 @@ extension DashboardPage {
         package var revisions: [(revision: JobRevisionDocument, changes: [String])] = []
         /// The processor time and memory that the current run uses.
         package var usage: (cores: Double, memoryBytes: UInt64)?
-        package var output = OutputExcerpt.text([])
+        package var output = OutputExcerpt.text("")
         /// The sentence that replaces a definition or tasks that the client may not see.
         package var denial = ""
 

@@ -189,7 +189,7 @@ extension DashboardPage {
     }
 
     private static func command(of task: TaskDocument) -> String {
-        task.command.map(TerminalSanitizer.shellQuote).joined(separator: " ")
+        TerminalSanitizer.commandText(task.command)
     }
 
     /// Returns the page of a task, with the output of its current or last attempt.

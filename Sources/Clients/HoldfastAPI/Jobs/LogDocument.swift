@@ -77,7 +77,8 @@ package struct LogTextFormatter {
     private var run: Token?
     private var isAtLineStart = true
 
-    package init() {}
+    /// Creates a formatter that puts a heading between runs, and optionally before the first.
+    package init(namesFirstRun: Bool = false) { self.run = namesFirstRun ? 0 : nil }
 
     package mutating func bytes(of event: LogStreamEvent) -> [UInt8] {
         var bytes = event.bytes

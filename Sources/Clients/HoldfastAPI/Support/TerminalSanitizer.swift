@@ -37,6 +37,16 @@ package enum TerminalSanitizer {
     package static func shellQuote(_ text: String) -> String {
         if ShellWord.isPlain(text) { return text }
         if text.unicodeScalars.contains(where: Self.isControl) { return ShellWord.encode(text) }
+        return Self.singleQuoted(text)
+    }
+
+    /// Returns a command for display, in which a script keeps its lines.
+    package static func commandText(_ words: [String]) -> String {
+        words.map { ShellWord.isPlain($0) ? $0 : Self.sanitizeMultiline(Self.singleQuoted($0)) }
+            .joined(separator: " ")
+    }
+
+    private static func singleQuoted(_ text: String) -> String {
         var quoted = "'"
         for scalar in text.unicodeScalars {
             // In fish, a backslash is an escape character even inside single quotes.

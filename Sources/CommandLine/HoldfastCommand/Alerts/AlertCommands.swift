@@ -188,7 +188,7 @@ struct AlertTestCommand: ParsableCommand {
         var printer = LogPrinter(
             try Key(document.key), LogSelection(lines: Self.lineCount, host: host),
             RunHistoryTable(document, nil, nil), client)
-        printer.isQuiet = true
+        (printer.isQuiet, printer.excerptBytes) = (true, LogPrinter.defaultExcerptBytes)
         do throws(APIFailure) {
             _ = try printer.print()
         } catch {

@@ -60,8 +60,9 @@ struct SilenceCommand: ParsableCommand {
         }
     }
 
-    func run() throws {
+    mutating func run() throws {
         let client = try self.connection.client()
+        self.keys = try JobSelection.resolve(self.keys, client)
         for key in try self.matchingKeys(client) {
             let silence = try client.send(
                 EndpointRequest(.silence, key).with(.silenceDuration, self.duration)
@@ -84,7 +85,9 @@ struct SilenceCommand: ParsableCommand {
             let keys =
                 try isAboutCluster
                 ? Self.clusterProblems(client).filter(pattern.matches)
-                : Self.jobs(matching: pattern, client)
+                : client.jobs(matching: pattern).map(\.key).filter {
+                    !ReservedKeyPrefixes.contains($0)
+                }
             guard keys.isEmpty else { return keys }
             let problems = ClusterAlerts.Problem.allCases.map(\.rawValue).joined(separator: ", ")
             let hint =
@@ -96,19 +99,6 @@ struct SilenceCommand: ParsableCommand {
                 why: isAboutCluster ? "no matching cluster alerts" : "no matching jobs",
                 next: hint + "; nothing was changed", exitStatus: .unknownKey)
         }.filter { seen.insert($0).inserted }
-    }
-
-    private static func jobs(matching pattern: KeyPattern, _ client: HoldfastClient) throws
-        -> [String]
-    {
-        var keys: [String] = []
-        try client.forEachPage(matching: pattern) { page in
-            // A key without a job definition is a lock.
-            keys += page.filter {
-                $0.desiredState != .absent && !ReservedKeyPrefixes.contains($0.key)
-            }.map(\.key)
-        }
-        return keys
     }
 
     /// Returns the names of all alerts that the current hosts can raise.
@@ -147,8 +137,9 @@ struct UnsilenceCommand: ParsableCommand {
 
     @OptionGroup var connection: ConnectionOptions
 
-    func run() throws {
+    mutating func run() throws {
         let client = try self.connection.client()
+        self.keys = try JobSelection.resolve(self.keys, client)
         let silenced =
             self.keys.allSatisfy(\.isLiteral) ? [] : try client.send(.listAlerts).silences
         var (ended, unmatched) = ([String](), [String]())

@@ -55,7 +55,12 @@ extension CompletionKind {
             let names = (try? query(HoldfastClient(), prefix)) ?? []
             // Any user can choose a name. Bash expands the candidates, and one that begins with a
             // dash would become an option.
-            return names.filter { ShellWord.isPlain($0) && $0.utf8.first != UInt8(ascii: "-") }
+            let plain = names.filter { ShellWord.isPlain($0) && $0.utf8.first != UInt8(ascii: "-") }
+            // In zsh, a colon would begin the description of a candidate.
+            guard CompletionShell.requesting == .zsh else { return plain }
+            return plain.map {
+                $0.split(separator: ":", omittingEmptySubsequences: false).joined(separator: "\\:")
+            }
         }
     }
 }

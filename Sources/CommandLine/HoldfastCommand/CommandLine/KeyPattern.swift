@@ -39,6 +39,12 @@ package struct KeyPattern: Hashable, Sendable, CustomStringConvertible {
         self.elements = parts + (isTemplate ? [.anyText] : [])
     }
 
+    /// Creates the pattern that matches only `name`, whatever its characters are.
+    package init(exactly name: String) {
+        (self.description, self.isTemplate) = (name, false)
+        self.elements = name.unicodeScalars.map(Element.literal)
+    }
+
     /// The literal text before the first wildcard.
     ///
     /// Every matching key starts with this text.

@@ -43,6 +43,9 @@ struct StrictCommandLineParser {
             return try HoldfastCommand.parseAsRoot(words)
         } catch {
             if let failure = parser.findUsageError() { throw failure }
+            if words.first?.hasPrefix("--generate-completion-script") == true {
+                throw BashCompletionScript.extending(error)
+            }
             guard let reordered = parser.withKeyFirst() else { throw error }
             return try HoldfastCommand.parseAsRoot(reordered)
         }

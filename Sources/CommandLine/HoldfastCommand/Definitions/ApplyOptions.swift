@@ -91,12 +91,11 @@ struct ApplyOptions: ParsableArguments {
         guard let row = rows.first(where: { $0.reverted == true && $0.runs == false }),
             let run = row.failedRun, let key = try? Key(row.key)
         else { return }
-        let output = Mutex<[UInt8]>([])
+        let output = Mutex(OutputTail(limit: LogPrinter.defaultExcerptBytes))
         try? LogSelection(lines: 10, filter: JobLogReadOptions(runs: run.token...run.token))
-            .read(key, with: client) { chunk in output.withLock { $0 += chunk.bytes } }
-        for line in output.withLock({ $0 }).split(separator: 0x0A) {
-            Output.error(
-                TerminalSanitizer.sanitize("\(key) | \(String(decoding: line, as: UTF8.self))"))
+            .read(key, with: client) { chunk in output.withLock { $0.append(chunk.bytes) } }
+        for line in output.withLock({ $0.text }).split(separator: "\n") {
+            Output.error(TerminalSanitizer.sanitize("\(key) | \(line)"))
         }
     }
 

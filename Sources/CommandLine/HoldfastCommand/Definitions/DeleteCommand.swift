@@ -40,8 +40,9 @@ struct DeleteCommand: ParsableCommand {
 
     @OptionGroup var connection: ConnectionOptions
 
-    func run() throws {
+    mutating func run() throws {
         let client = try self.connection.client()
+        self.keys = try JobSelection.resolve(self.keys, client)
         if self.keys.count == 1, self.keys[0].isLiteral {
             return try self.deleteOne(try Key(self.keys[0].prefix), client)
         }

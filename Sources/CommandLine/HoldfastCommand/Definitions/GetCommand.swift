@@ -64,8 +64,10 @@ struct GetCommand: ParsableCommand {
     }
 
     func run() throws {
-        if let number = self.revision, let key = try self.keys.first.map({ try Key($0.prefix) }) {
-            let list = try self.connection.client().revisionList(of: key.text)
+        if let number = self.revision {
+            let client = try self.connection.client()
+            let key = try Key(JobSelection.resolve(self.keys, client)[0].prefix)
+            let list = try client.revisionList(of: key.text)
             return self.printYAML([
                 (key, try list.job(inRevision: number, of: key).storedSpec(of: key))
             ])

@@ -57,9 +57,10 @@ struct PsCommand: ParsableCommand {
         }
     }
 
-    func run() throws {
+    mutating func run() throws {
         let states = Set(self.state.map(\.value) + (self.failed ? [.failed] : []))
         let client = try self.connection.client()
+        self.patterns = try JobSelection.resolve(self.patterns, client)
         var all: [KeyDocument] = []
         var table = Self.table
         var isEmpty = true

@@ -133,7 +133,9 @@ struct ShowCommand: ParsableCommand {
             // sections.
             do throws(APIFailure) {
                 for logQuery in Self.logQueries(document) {
-                    _ = try LogPrinter(self.key, logQuery, history, client).print()
+                    var printer = LogPrinter(self.key, logQuery, history, client)
+                    printer.excerptBytes = LogPrinter.defaultExcerptBytes
+                    _ = try printer.print()
                 }
             } catch {
                 Output.error("holdfast: \(error.why)")
@@ -168,21 +170,25 @@ struct ShowCommand: ParsableCommand {
             return report
         }
         // A chunk can end inside a character, so the chunks of a run are joined first.
-        let parts = Mutex<[(host: String, run: UInt64?, bytes: [UInt8])]>([])
+        let parts = Mutex<[(host: String, run: UInt64?, tail: OutputTail)]>([])
         for query in Self.logQueries(document) {
             let isRead: Void? = try? query.read(self.key, with: client) { chunk in
                 guard chunk.missing == nil else { return }
                 parts.withLock { parts in
                     if parts.last?.host != chunk.host || parts.last?.run != chunk.run {
-                        parts.append((chunk.host, chunk.run, []))
+                        parts.append(
+                            (
+                                chunk.host, chunk.run,
+                                OutputTail(limit: LogPrinter.defaultExcerptBytes)
+                            ))
                     }
-                    parts[parts.count - 1].bytes += chunk.bytes
+                    parts[parts.count - 1].tail.append(chunk.bytes)
                 }
             }
             if isRead == nil { return report }
         }
         report.output = parts.withLock { $0 }.map {
-            .init(host: $0.host, run: $0.run, text: String(decoding: $0.bytes, as: UTF8.self))
+            .init(host: $0.host, run: $0.run, text: $0.tail.text)
         }
         return report
     }

@@ -41,15 +41,16 @@ struct JobSelection {
     ) throws {
         (self.verb, self.isSingle) = (verb, patterns.count == 1)
         var seen = Set<Key>()
-        for pattern in patterns {
+        for pattern in try Self.resolve(patterns, client) {
             var (keys, isNamed) = ([Key](), true)
-            if let key = try Self.namedKey(pattern, client) {
+            if pattern.isLiteral {
+                let key = try Key(pattern.prefix)
                 // A misspelled name must not leave the command half done.
                 if patterns.count > 1 { _ = try client.send(EndpointRequest(.getKey, key.text)) }
                 keys = [key]
             } else {
                 let matches = try client.jobs(matching: pattern)
-                // Advice that names a job must not affect others, even if its name looks like a pattern.
+                // A stored template is a job itself.
                 let named = matches.filter { $0.key.utf8.elementsEqual(pattern.description.utf8) }
                 if named.isEmpty { (self.isSingle, isNamed) = (false, false) }
                 for job in named.isEmpty ? matches : named {
@@ -83,18 +84,24 @@ struct JobSelection {
         }
     }
 
-    /// Returns the job that an argument names, or `nil` if it is a pattern.
-    private static func namedKey(_ pattern: KeyPattern, _ client: HoldfastClient) throws -> Key? {
-        // A backslash is an escape, unless a job has it in its name.
-        if pattern.description.contains("\\"), let exact = try? Key(pattern.description) {
-            do throws(APIFailure) {
-                _ = try client.send(EndpointRequest(.getKey, exact.text))
-                return exact
-            } catch {
-                guard error.exitStatus == .unknownKey else { throw error }
+    /// Returns what the arguments of a command mean: one that is the name of a job is no pattern.
+    ///
+    /// Advice that names a job must not affect others, even if its name has `*`, `?` or `\`.
+    static func resolve(_ patterns: [KeyPattern], _ client: HoldfastClient) throws -> [KeyPattern] {
+        try patterns.map { pattern in
+            let name = pattern.description
+            guard name.utf8.contains(where: "*?\\".utf8.contains), (try? Key(name)) != nil else {
+                return pattern
             }
+            let first = try client.send(
+                EndpointRequest(.listKeys).with(.prefix, name).with(.limit, 1).with(
+                    .omitDefinitions, true)
+            ).keys.first
+            guard let first, first.lock == nil, first.key.utf8.elementsEqual(name.utf8) else {
+                return pattern
+            }
+            return KeyPattern(exactly: name)
         }
-        return pattern.isLiteral ? try Key(pattern.prefix) : nil
     }
 
     /// Puts each job after its dependencies, and otherwise first those that are not running.

@@ -66,7 +66,8 @@ struct MoveCommand: ParsableCommand {
         if try client.send(.listHosts).hosts.contains(where: { $0.host == last }) {
             return last
         }
-        return try client.jobs(matching: KeyPattern(last)).isEmpty ? last : nil
+        return try client.jobs(matching: JobSelection.resolve([KeyPattern(last)], client)[0])
+            .isEmpty ? last : nil
     }
 }
 

@@ -16,6 +16,8 @@ struct LogPrinter: Sendable {
     var label = ""
     /// Whether the output is printed unchanged, including its control characters.
     var isRaw = false
+    /// The most bytes to print of each run, if the output is an excerpt in plain text.
+    var excerptBytes: Int?
 
     private var currentRun: Token?
     private var isAtLineStart = true
@@ -23,7 +25,10 @@ struct LogPrinter: Sendable {
     private var partialLine: [UInt8] = []
     private var isComplete = true
     private var escaper = OutputEscaper()
+    private var tail: OutputTail?
 
+    /// The usual size of an excerpt.
+    static let defaultExcerptBytes = 16 * 1024
     private static let maxPartialLineBytes = 64 * 1024
     /// The length of the RFC 3339 timestamp at the start of a log line.
     private static let timestampBytes = 24
@@ -78,12 +83,17 @@ struct LogPrinter: Sendable {
                     + "that host are unavailable: \(reason)")
         }
         if let run = chunk.run, run != self.currentRun { self.startRun(run, on: chunk.host) }
+        if let limit = self.excerptBytes {
+            if self.tail == nil { self.tail = OutputTail(limit: limit) }
+            self.tail?.append(chunk.bytes)
+            return
+        }
         let bytes = self.isRaw ? chunk.bytes : self.escaper.escape(chunk.bytes)
         self.write(bytes[...])
     }
 
     private mutating func finishRun() {
-        let rest = self.escaper.finish()
+        let rest = self.tail.take().map { Array($0.text.utf8) } ?? self.escaper.finish()
         if !rest.isEmpty { self.write(rest[...]) }
     }
 

@@ -112,8 +112,9 @@ struct LogsCommand: ParsableCommand {
         _ = try self.since.map { try RelativeTimeFormatter.local.parse($0, forOption: "--since") }
     }
 
-    func run() throws {
+    mutating func run() throws {
         let client = try self.connection.client()
+        self.patterns = try JobSelection.resolve(self.patterns, client)
         let keys = try self.matchingKeys(client)
         let isSingleJob = self.patterns.count == 1 && self.patterns[0].isLiteral
         let width = keys.map(\.text.count).max() ?? 0

@@ -372,7 +372,10 @@ struct QueueShowCommand: ParsableCommand {
         )
         Output.line(task.summary)
         Output.line(
-            "added \(Formatting.localizingTimes(task.added))\(task.priority == 0 ? "" : ", priority \(task.priority)"): \(task.commandLine)"
+            "added \(Formatting.localizingTimes(task.added))\(task.priority == 0 ? "" : ", priority \(task.priority)"): "
+                + TerminalSanitizer.commandText(task.command).split(
+                    separator: "\n", omittingEmptySubsequences: false
+                ).joined(separator: "\n  ")
         )
         if task.state == .held {
             Output.line(
@@ -390,6 +393,7 @@ struct QueueShowCommand: ParsableCommand {
                 lines: Int(self.lines), host: host, filter: JobLogReadOptions(runs: token...token)),
             history, client)
         printer.isQuiet = true
+        printer.excerptBytes = max(LogPrinter.defaultExcerptBytes, Int(self.lines) * 512)
         do throws(APIFailure) {
             _ = try printer.print()
         } catch {
@@ -532,7 +536,7 @@ extension TaskDocument {
     }
 
     fileprivate var commandLine: String {
-        self.command.map(TerminalSanitizer.shellQuote).joined(separator: " ")
+        TerminalSanitizer.sanitize(TerminalSanitizer.commandText(self.command))
     }
 
     fileprivate var note: String? {

@@ -25,7 +25,7 @@ struct CrontabConverter {
     static func convert(_ file: InputText, _ context: ImportContext) {
         var converter = Self(context: context)
         let lines = file.contentLines
-        let entries = lines.compactMap(Self.entry)
+        let entries = lines.compactMap(Self.entry).filter { !Self.beginsWithTime($0.rest) }
         let owner = entries.isEmpty ? nil : converter.owner(of: file, entries: entries.map(\.rest))
         if !entries.isEmpty {
             context.note(
@@ -35,7 +35,12 @@ struct CrontabConverter {
             )
         }
         for line in lines where !context.isFull {
-            if let (times, rest) = Self.entry(line) {
+            if let (_, rest) = Self.entry(line), Self.beginsWithTime(rest) {
+                context.warn(
+                    line,
+                    "The entry was not imported, because it has more than five time fields. Write a job with 'schedule', "
+                        + "which takes a leading field for seconds, but none for years.")
+            } else if let (times, rest) = Self.entry(line) {
                 converter.addJob(times: times, rest: rest, owner: owner, line)
             } else if let (name, value) = line.text.cut(at: "="),
                 name.trimmed.unquoted.isVariableName
@@ -50,6 +55,16 @@ struct CrontabConverter {
     /// Returns whether a line has the form of an entry or of a variable.
     static func isWellFormed(_ line: InputLine) -> Bool {
         Self.entry(line) != nil || line.text.has("=")
+    }
+
+    /// Returns whether a command begins with a time field, as in the crontabs of Supercronic and Quartz.
+    private static func beginsWithTime(_ command: String) -> Bool {
+        guard let word = command.words.first, !word.hasPrefix("/") else { return false }
+        return word.lowercased().parts(separatedBy: ",-/#").allSatisfy { part in
+            part.utf8.allSatisfy { $0.isDigit || "*?l".utf8.contains($0) } && part != "l"
+                && part != "ll"
+                || "sun mon tue wed thu fri sat".words.contains(part)
+        }
     }
 
     /// Splits an entry into its time fields and the rest, or returns `nil` for another line.

@@ -20,10 +20,14 @@ package enum ShellWord {
         ) {
             return "\"\(text)\""
         }
-        let escapes = text.utf8.map { byte in
-            let scalar = Unicode.Scalar(byte)
-            return byte < 0x80 && Self.isPlain(scalar) && !"%/-".unicodeScalars.contains(scalar)
-                ? String(scalar) : "\\" + String(0o1000 + Int(byte), radix: 8).dropFirst()
+        let escapes = text.unicodeScalars.enumerated().map { index, scalar in
+            // printf would take a leading dash for an option.
+            let isKept =
+                scalar == " "
+                || Self.isPlain(scalar) && scalar != "%" && (scalar != "-" || index > 0)
+            return isKept
+                ? String(scalar)
+                : scalar.utf8.map { "\\" + String(0o1000 + Int($0), radix: 8).dropFirst() }.joined()
         }
         return "\"$(printf \"\(escapes.joined())\")\""
     }

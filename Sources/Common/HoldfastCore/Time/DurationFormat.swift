@@ -20,6 +20,14 @@ package enum DurationFormat {
         } catch {
             var error = error
             if text.hasPrefix("-") { error.reason = "negative" }
+            // In systemd, a capital M is a month.
+            if text.last == "M", text.dropLast().allSatisfy({ $0.isNumber || $0 == " " }),
+                text.count > 1
+            {
+                error.reason = "ambiguous: 'm' is for minutes, and there is no unit for months"
+                error.suggestion = nil
+                throw error
+            }
             error.suggestion = error.suggestion ?? Self.correction(of: text)
             throw error
         }

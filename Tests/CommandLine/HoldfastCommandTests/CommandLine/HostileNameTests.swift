@@ -37,7 +37,7 @@ struct HostileNameTests {
     func completion(shell: String, start: String) throws {
         let server = try TestServer()
         defer { server.stop() }
-        let names = Self.hostile + ["web-plain"]
+        let names = Self.hostile + ["web-plain", "db:migrate@one"]
         try server.apply(names)
         for name in names {
             let put = try CommandOutput.runCLI(["kv", "put", name, "found"], socket: server.socket)
@@ -47,7 +47,8 @@ struct HostileNameTests {
             import os, pty, sys
             pid, terminal = pty.fork()
             if not pid: os.execlp('sh', 'sh', '-c', sys.argv[1])
-            os.write(terminal, b'holdfast get web-\\t >job\\nholdfast kv get web-\\t >value\\nexit\\n')
+            os.write(terminal, b'holdfast get web-\\t >job\\nholdfast kv get web-\\t >value\\n'
+                     b'holdfast get db:m\\t >colon\\nholdfast get db:migrate@o\\t >at\\nexit\\n')
             try:
                 while text := os.read(terminal, 9999): os.write(1, text)
             except OSError: os.waitpid(pid, 0)
@@ -56,6 +57,11 @@ struct HostileNameTests {
         let screen = try Self.run(["/usr/bin/python3", "-c", type, setup + start], on: server)
         let results = try Self.run(["/bin/cat", "job", "value"], on: server).output
         #expect(results.contains("web-plain") && results.contains("found"), "\(screen.output)")
+        for file in ["colon", "at"] {
+            #expect(
+                try Self.run(["/bin/cat", file], on: server).output.contains("db:migrate@one"),
+                "\(screen.output)")
+        }
         #expect(access(server.directory + "/proof", F_OK) != 0)
     }
 

@@ -51,7 +51,7 @@ struct OutputEscapingTests {
         #expect(Self.hasNoControlCharacters(TerminalStyle(usesColor: false).sanitize(text)))
     }
 
-    @Test("show escapes the output of a job, and logs passes it to a pipe unchanged")
+    @Test("show prints the output of a job as plain text, and logs passes it to a pipe unchanged")
     func jobOutput() throws {
         let server = try TestServer()
         defer { server.stop() }
@@ -59,7 +59,7 @@ struct OutputEscapingTests {
         try server.run("web", job)
         try CommandTests.writeLog("web", "title\(Self.controlCharacters)\n", on: server)
         let shown = try CommandOutput.runCLI(["show", "web"], socket: server.socket).output
-        #expect(Self.hasNoControlCharacters(shown) && shown.contains("title\\u{1B}"), "\(shown)")
+        #expect(Self.hasNoControlCharacters(shown) && shown.contains("output\n\\u{7F}"), "\(shown)")
         let logs = try CommandOutput.runCLI(["logs", "web"], socket: server.socket).output
         #expect(!Self.hasNoControlCharacters(logs))
     }
