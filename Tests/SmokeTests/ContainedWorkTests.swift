@@ -82,7 +82,7 @@ struct ContainedWorkTests {
             for edit in ["s/remote: {/&description: a, /", "s/app/b/", "s/ledger: {/&nice: 1, /"] {
                 try cluster.expectCommand(apply(edit), status: 65, prints: "cannot accept job")
             }
-            // Only the file shows this mistake, and YAML's reading equals the stored definition.
+            // Only the file shows this error, and YAML's reading equals the stored definition.
             let cut = "s/remote: {shell: \\(.*\\)}/remote:\\n    shell: \\1 #ops/"
             try cluster.expectCommand(apply(cut), prints: "the next change will be refused")
             try cluster.expectCommand(

@@ -42,7 +42,7 @@ struct UserInputTests {
     }
 
     @Test("Bash syntax under sh is refused everywhere, and a host's time zone counts")
-    func mistakes() throws {
+    func errors() throws {
         try Cluster.run(Self.options) { cluster in
             cluster.hosts[0].agentEnvironment = ["TZ=IST-5:30"]
             try cluster.hosts[0].start()

@@ -54,12 +54,21 @@ struct ShellTokenizer {
     private(set) var hasNoBreakSpace = false
     /// The first operator or expansion that only bash and similar shells know.
     private(set) var bashSyntax: String?
+    /// The variables that the script reads, and that only bash would set.
+    private(set) var bashVariables: [String] = []
 
     init(_ script: String) {
         self.rest = Array(script.utf8)[...]
         while let byte = self.rest.popFirst() {
             self.offset = self.rest.startIndex - 1
-            self.bashSyntax = self.bashSyntax ?? self.bashSyntax(at: byte)
+            self.bashSyntax =
+                self.bashSyntax
+                ?? BashSyntax.find(
+                    at: byte, before: self.rest, after: self.scope.word,
+                    isInDoubleQuotes: self.scope.isInDoubleQuotes)
+            if byte == UInt8(ascii: "$") {
+                self.bashVariables += BashSyntax.variables(readBy: self.rest)
+            }
             self.read(byte)
         }
         if self.quoting == .unquoted, self.scope.isInDoubleQuotes { self.quoting = .doubleQuotes }
@@ -74,29 +83,6 @@ struct ShellTokenizer {
         }
         self.endCommand()
         if !self.enclosing.isEmpty || self.scope.isInDoubleQuotes { self.isUncertain = true }
-    }
-
-    /// Returns the bash syntax that begins with the byte that is about to be read.
-    private func bashSyntax(at byte: UInt8) -> String? {
-        guard "$&|<>{(".utf8.contains(byte) else { return nil }
-        let tokens =
-            ["$RANDOM", "${RANDOM}", "$((RANDOM", "$(( RANDOM"]
-            + (self.scope.isInDoubleQuotes ? [] : ["&>", "|&", "<<<", "<(", ">(", "$'"])
-        if let token = tokens.first(where: {
-            $0.utf8.first == byte && self.rest.starts(with: $0.utf8.dropFirst())
-        }) {
-            let next = self.rest.dropFirst(token.utf8.count - 1).first
-            return !token.contains("RANDOM") ? token : next == UInt8(ascii: "_") ? nil : "$RANDOM"
-        }
-        guard !self.scope.isInDoubleQuotes else { return nil }
-        if byte == UInt8(ascii: "("), self.scope.word?.last == UInt8(ascii: "=") { return "=(" }
-        guard byte == UInt8(ascii: "{") else { return nil }
-        let inside = self.rest.prefix(200).prefix { !" \t\n\"'\\{}$".utf8.contains($0) }
-        let text = String(decoding: inside, as: UTF8.self)
-        let isList =
-            text.contains(",") || zip(text, text.dropFirst()).contains { $0 == "." && $1 == "." }
-        return isList && self.rest.dropFirst(inside.count).first == UInt8(ascii: "}")
-            ? "{\(text)}" : nil
     }
 
     private mutating func read(_ byte: UInt8) {

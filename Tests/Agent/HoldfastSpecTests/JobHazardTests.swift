@@ -85,11 +85,11 @@ struct JobHazardTests {
     @Test("The flags survive in a list of success codes of any length, which keeps its members")
     func storedFlags() throws {
         for count in Array(1...10) + [256] {
-            for flags in 0..<16 {
+            for flags in 0..<32 {
                 var spec = JobSpec(command: ["work"])
                 spec.successCodes = (256 - count..<256).map { UInt8($0) }
                 (spec.isStrict, spec.allowsOutsideWork) = (flags & 1 != 0, flags & 2 != 0)
-                spec.isLiteral = flags & 8 != 0
+                (spec.isLiteral, spec.needsListedAccount) = (flags & 8 != 0, flags & 16 != 0)
                 spec.freezesWithoutLimit = flags & 4 != 0
                 #expect(Set(spec.storedSuccessCodes) == Set(spec.successCodes))
                 #expect(try EncodedJobSpec(bytes: EncodedJobSpec(spec).bytes).spec == spec)

@@ -230,10 +230,10 @@ final class QueueService {
         guard job.isStrict else { return nil }
         let handoff =
             job.refusesOutsideWork ? DaemonDelegatingCommand.find(inJob: job.command) : nil
-        let mistake = spec.isLiteral ? nil : ShellScriptMistake(in: job.command)
+        let finding = spec.isLiteral ? nil : ShellScriptProblem(in: job.command, isSet: job.maySet)
         guard
             let (problem, remedy) = handoff.map({ ($0.problem, $0.remedy) })
-                ?? mistake.map({ ("the script " + $0.problem, $0.remedy) })
+                ?? finding.map({ ("the script " + $0.problem, $0.remedy) })
         else { return nil }
         return APIFailure(
             status: 409, summary: "cannot add a task to '\(queue)'", why: problem,

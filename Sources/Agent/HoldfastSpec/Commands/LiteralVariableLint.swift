@@ -19,10 +19,12 @@ package enum LiteralVariableLint {
     /// program of the list expands.
     package static func unexpandedVariable(in command: [String]) -> String? {
         // Most commands have no `$`, and a file may have thousands of them.
-        guard command.contains(where: { $0.utf8.contains(UInt8(ascii: "$")) }) else { return nil }
+        guard command.contains(where: { $0.utf8.contains(where: "$`".utf8.contains) }) else {
+            return nil
+        }
         return Self.uninterpretedWords(of: command)
             .prefix { !Self.expanders.contains($0.split(separator: "/").last ?? "") }
-            .compactMap(Self.firstReference).first
+            .compactMap { Self.firstReference(in: $0) ?? Self.substitution(in: $0) }.first
     }
 
     /// Returns the words of a command, except for those that one of its programs takes for a script.
@@ -40,6 +42,24 @@ package enum LiteralVariableLint {
             isScript = isScript || hasInterpreter && Self.introducesScript(word)
         }
         return words
+    }
+
+    /// Finds the start of a command substitution, such as `$(date`.
+    ///
+    /// SQL has backticks too, so those count only around the usual commands.
+    static func substitution(in word: String) -> String? {
+        for part in word.split(separator: "$", omittingEmptySubsequences: false).dropFirst()
+        where part.hasPrefix("(") {
+            let name = part.dropFirst().prefix { $0.isASCII && $0.isLowercase }
+            if name.count > 1, part.contains(")"),
+                [" ", ")"].contains(part.dropFirst(1 + name.count).first)
+            {
+                return "$(\(name) …)"
+            }
+        }
+        return word.split(separator: "`", omittingEmptySubsequences: false).dropFirst().dropLast()
+            .first { $0.hasPrefix("date +") || $0.hasPrefix("date -") || $0.hasPrefix("cat /") }.map
+        { "`\($0)`" }
     }
 
     private static func introducesScript(_ word: String) -> Bool {

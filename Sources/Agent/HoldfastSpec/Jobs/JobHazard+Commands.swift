@@ -7,19 +7,21 @@ extension JobHazard {
     private static let shellOperators: Set<String> = [
         ">", ">>", "<", "2>", "2>>", "2>&1", ">&2", "1>&2", "&>", "&>>", "|", "&&", "||", "&",
     ]
-    private static let redirections = [">/", ">>/", "2>/", "2>>/", "&>/", "&>>/"]
+    private static let redirections = [">/", ">./", ">>", "2>", "&>", "~/"]
     private static let orLiteral = "; if it is meant as written, set 'literal: true'"
 
     /// Returns the hazards of the scripts that /bin/sh would not run as they are meant.
     package static func scripts(of key: Key, _ spec: JobSpec) -> [JobHazard] {
         guard !spec.isLiteral else { return [] }
         return spec.allCommands.compactMap { field, command in
-            guard let mistake = ShellScriptMistake(in: command) else { return nil }
+            guard let finding = ShellScriptProblem(in: command, isSet: spec.maySet) else {
+                return nil
+            }
             let isMain = field == .command || field == .container
             return Self(
                 key: key, field: field,
-                problem: (isMain ? "the script " : "'\(field.rawValue)' ") + mistake.problem,
-                remedy: mistake.remedy)
+                problem: (isMain ? "the script " : "'\(field.rawValue)' ") + finding.problem,
+                remedy: finding.remedy)
         }
     }
 
@@ -30,22 +32,22 @@ extension JobHazard {
         guard !spec.isLiteral else { return [] }
         let found =
             spec.allCommands.compactMap { field, command in
-                Self.mistake(in: command, of: field).map { (field, $0) }
+                Self.finding(in: command, of: field).map { (field, $0) }
             }
             + spec.environment.compactMap {
-                Self.mistake(in: $0, of: spec).map { (JobField.env, $0) }
+                Self.finding(in: $0, of: spec).map { (JobField.env, $0) }
             }
             + (Self.lostSignal(of: spec).map { [(JobField.command, $0)] } ?? [])
-        return found.map { field, mistake in
+        return found.map { field, finding in
             Self(
-                key: key, field: field, problem: mistake.problem,
-                remedy: mistake.remedy + Self.orLiteral)
+                key: key, field: field, problem: finding.problem,
+                remedy: finding.remedy + Self.orLiteral)
         }
     }
 
-    private typealias Mistake = (problem: String, remedy: String)
+    private typealias Finding = (problem: String, remedy: String)
 
-    private static func mistake(in command: [String], of field: JobField) -> Mistake? {
+    private static func finding(in command: [String], of field: JobField) -> Finding? {
         if let script = JobFieldCodec.shellScript(of: command) {
             guard [.onFailure, .onRecovery].contains(field), script.contains("@"),
                 !script.contains(where: { $0 == " " || $0 == "/" })
@@ -58,8 +60,13 @@ extension JobHazard {
         let useShell =
             field == .command || field == .container
             ? "use 'shell'" : "write the command as one string"
-        let word = LiteralVariableLint.uninterpretedWords(of: command).first { word in
+        let words = LiteralVariableLint.uninterpretedWords(of: command)
+        // These programs take a semicolon as an argument.
+        let takesSemicolon = words.contains { $0.hasSuffix("find") || $0.hasSuffix("tmux") }
+        let word = words.first { word in
             Self.shellOperators.contains(word) || Self.redirections.contains { word.hasPrefix($0) }
+                || word == ";" && !takesSemicolon
+                || word.hasPrefix(">") && word.dropFirst().first?.isLetter == true
         }
         if let word {
             return ("\(quoted(word)) is an ordinary word in a list of arguments", useShell)
@@ -73,7 +80,7 @@ extension JobHazard {
         )
     }
 
-    private static func mistake(in variable: EnvironmentVariable, of spec: JobSpec) -> Mistake? {
+    private static func finding(in variable: EnvironmentVariable, of spec: JobSpec) -> Finding? {
         let (name, value) = (variable.name, variable.value)
         switch name {
         case "SHELL" where !["/bin/sh", "/usr/bin/sh"].contains(value):
@@ -108,26 +115,40 @@ extension JobHazard {
         }
     }
 
-    /// Returns whether a value has `${NAME}`, or a part of a path that is `$NAME`.
+    /// Returns whether a value has `${NAME}`, a command substitution, or `$NAME`.
     ///
-    /// Without braces, the name must be in capitals, unlike a password.
+    /// A password can have the last form, so the name must be a usual one, or a whole part of a path in capitals.
     private static func referencesVariable(_ value: String) -> Bool {
         guard value.utf8.contains(UInt8(ascii: "$")) else { return false }
         let isName = { (text: Substring) in JobVariable.isShellName(String(text)) }
-        return value.split(separator: "$", omittingEmptySubsequences: false).dropFirst().contains {
-            $0.hasPrefix("{") && $0.contains("}")
-                && isName($0.dropFirst().prefix { $0 != "}" && $0 != ":" })
-        }
+        return LiteralVariableLint.substitution(in: value) != nil
+            || value.split(separator: "$", omittingEmptySubsequences: false).dropFirst().contains {
+                part in
+                let name = part.prefix { $0.isLetter || $0.isNumber || $0 == "_" }
+                return ["HOME", "USER", "PATH", "PWD", "PORT", "HOSTNAME"].contains(name)
+                    || name.hasPrefix("HOLDFAST_")
+                    || part.hasPrefix("{") && part.contains("}")
+                        && isName(part.dropFirst().prefix { $0 != "}" && $0 != ":" })
+            }
             || value.split { ":/ =".contains($0) }.contains {
                 $0.hasPrefix("$") && isName($0.dropFirst()) && !$0.contains(where: \.isLowercase)
             }
     }
 
-    private static func lostSignal(of spec: JobSpec) -> Mistake? {
+    private static func lostSignal(of spec: JobSpec) -> Finding? {
         guard let field = spec.fieldThatSignals, spec.mainProcessKind == .shell else { return nil }
         return (
             "'\(field)' reaches the shell and not the program",
             "put 'exec' before the program that should get signals, as the last command and outside any pipeline"
         )
+    }
+}
+
+extension JobSpec {
+    /// Returns whether the job's environment has a variable, or could get it from a file or an image.
+    package func maySet(_ name: String) -> Bool {
+        self.environment.contains { $0.name == name }
+            || ["UID", "HOSTNAME"].contains(name)
+                && (self.container != nil || !self.plan.environmentFiles.isEmpty)
     }
 }

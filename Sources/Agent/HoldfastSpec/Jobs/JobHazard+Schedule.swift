@@ -6,7 +6,7 @@ internal import HoldfastRecords
 extension JobHazard {
     static func schedule(of key: Key, _ spec: JobSpec) -> [JobHazard] {
         guard let schedule = spec.schedule else { return [] }
-        var found = Self.lints(of: schedule.rule, key).filter(\.isMistake).map {
+        var found = Self.lints(of: schedule.rule, key).filter(\.isError).map {
             (problem: $0.reason, remedy: Self.remedy(for: $0))
         }
         let (missed, oldest) = (schedule.missed, DurationFormat.format(schedule.missed.maximumAge))

@@ -59,7 +59,7 @@ extension JobsFile {
 }
 
 extension [JobsFile.LocatedHazard] {
-    /// The errors, with one for all jobs that inherit the same mistake.
+    /// The errors, with one for all jobs that inherit the same error.
     package var diagnostics: [Diagnostic] {
         var seen: Set<String> = []
         return self.filter { seen.insert($0.why).inserted }.map(\.diagnostic)

@@ -21,6 +21,10 @@ struct MisreadValue {
 
     private static func all(in node: YAMLNode, of field: JobField, isText: Bool) -> [Self] {
         switch node.content {
+        case .sequence where isText && node.misreading != nil:
+            return [
+                Self(field: field, misreading: .droppedBang, text: "[…]", position: node.position)
+            ]
         case .scalar(let text, _):
             guard isText, let misreading = node.misreading,
                 field != .env || misreading != .joinedLines
@@ -47,7 +51,7 @@ extension JobHazard {
             case .droppedBang:
                 (
                     "YAML drops the '!' before \(shown ?? "this value")",
-                    "put the whole value in quotes"
+                    "put the whole value in quotes, or remove the '!'"
                 )
             case .cutAtHash:
                 (

@@ -221,7 +221,7 @@ struct ScheduleParser {
             if parsed.dependsOnKey {
                 self.hashedExpressions.append(text)
             } else {
-                self.warnings += parsed.lints.filter { !$0.isMistake }.map {
+                self.warnings += parsed.lints.filter { !$0.isError }.map {
                     ScheduleWarning($0, of: name, at: text.position)
                 }
             }

@@ -119,7 +119,7 @@ struct ScheduleValidator: Sendable {
     /// Returns the warnings for a cron expression that contains `H`, which can differ for each key.
     private func expressionWarnings(for key: Key, _ hashNote: String) -> [ScheduleWarning] {
         self.hashedExpressions.flatMap { text in
-            ((try? CronParser.parse(text.value, key: key))?.lints ?? []).filter { !$0.isMistake }
+            ((try? CronParser.parse(text.value, key: key))?.lints ?? []).filter { !$0.isError }
                 .map { lint in
                     var lint = lint
                     lint.reason = hashNote + lint.reason

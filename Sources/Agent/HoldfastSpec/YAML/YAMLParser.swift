@@ -12,24 +12,9 @@ struct YAMLParser {
 
     private var anchors: [String: SizedNode] = [:]
     private var aliasBytes = 0
-    /// The positions of the blanks that a `#word` follows.
-    private let hashWords: Set<SourcePosition>
+    private let layout: YAMLLayout
 
-    private init(_ text: [UInt8]) {
-        var found: Set<SourcePosition> = []
-        var (position, firstBlank) = (SourcePosition(line: 1, column: 1), SourcePosition?.none)
-        for (index, byte) in text.enumerated() where byte & 0xC0 != 0x80 {
-            if byte == UInt8(ascii: "#"), let firstBlank,
-                text[index...].first(where: { $0 != UInt8(ascii: "#") }) ?? 0 > 0x20
-            {
-                found.insert(firstBlank)
-            }
-            firstBlank = byte == 0x20 || byte == 0x09 ? firstBlank ?? position : nil
-            position.column += 1
-            if byte == 0x0A { position = SourcePosition(line: position.line + 1, column: 1) }
-        }
-        self.hashWords = found
-    }
+    private init(layout: YAMLLayout) { self.layout = layout }
 
     /// Parses a YAML document, or returns `nil` after reporting an error.
     ///
@@ -78,7 +63,7 @@ struct YAMLParser {
         let result = bytes.withUnsafeBufferPointer { buffer in
             Result<YAMLNode, YAMLSyntaxError> { () throws(YAMLSyntaxError) -> YAMLNode in
                 var events = try YAMLEventStream(buffer)
-                var parser = Self(bytes)
+                var parser = Self(layout: YAMLLayout(bytes))
                 return try parser.parseDocument(&events, suggestedFirstLine: firstLine)
             }
         }
@@ -121,9 +106,14 @@ struct YAMLParser {
             return try self.expandAlias(name, at: event.position, depth: depth)
         case .scalar(let text, let isString, let properties):
             var node = YAMLNode(.scalar(text, isString: isString), at: event.position)
-            if !isString, properties.tag == "!" {
-                node.misreading = .droppedBang
-            } else if !isString, self.hashWords.contains(event.end) {
+            if !isString,
+                self.layout.anchorLines.contains(event.position.line)
+                    || self.layout.dashLines.contains(event.position.line - 1),
+                event.end.line > event.position.line
+                    + (self.layout.anchorLines.contains(event.position.line) ? 1 : 0)
+            {
+                node.misreading = .joinedLines
+            } else if !isString, self.layout.hashWords.contains(event.end) {
                 node.misreading = .cutAtHash
             } else if !isString, [text.first, text.last].contains("\u{A0}") {
                 node.misreading = .noBreakSpace
@@ -171,6 +161,7 @@ struct YAMLParser {
             let next = try events.next()
             var value = try self.parseNode(next, &events, depth: depth)
             if case .scalar(_, isString: false, _) = next.kind,
+                !self.layout.anchorLines.contains(next.position.line),
                 next.position.line > event.end.line, next.end.line > next.position.line
             {
                 value.node.misreading = value.node.misreading ?? .joinedLines
@@ -217,6 +208,8 @@ struct YAMLParser {
                 position: sizedNode.node.position,
                 message: "YAML tags such as \(quoted(tag)) are not supported")
         }
+        var sizedNode = sizedNode
+        if properties.tag == "!" { sizedNode.node.misreading = .droppedBang }
         if let anchor = properties.anchor { self.anchors[anchor] = sizedNode }
         return sizedNode
     }

@@ -18,7 +18,7 @@ public struct ApplyRequest: Codable, Sendable {
         ///
         /// 0 means that the job must not have been applied.
         public var ifRevision: UInt64?
-        /// A mistake that the client has found in the definition's source, for which the deployment is refused if the job is new or changed.
+        /// An error that the client has found in the definition's source, for which the deployment is refused if the job is new or changed.
         package var objection: Objection?
 
         /// Creates an element of a request.
@@ -35,11 +35,11 @@ public struct ApplyRequest: Codable, Sendable {
         }
     }
 
-    /// A mistake in the source of a definition.
+    /// An error in the source of a definition.
     package struct Objection: Codable, Sendable {
-        /// What is wrong, and where.
+        /// The problem and its place.
         package var why: String
-        /// What to write instead.
+        /// The remedy.
         package var hint: String
 
         package init(why: String, hint: String) { (self.why, self.hint) = (why, hint) }

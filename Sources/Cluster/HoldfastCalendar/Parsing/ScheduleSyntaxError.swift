@@ -44,7 +44,7 @@ package struct ScheduleLint: Hashable, Sendable {
     package var suggestion: String?
 
     /// Whether the expression certainly does not mean what it seems to, and has a clear spelling.
-    package var isMistake: Bool {
+    package var isError: Bool {
         [.excessiveStep, .quartzWeekday].contains(self.kind)
     }
 }

@@ -117,7 +117,9 @@ struct EachCommand: TimeLimitedCommand, Sendable {
     var tag = false
 
     @Option(
-        help: .init("Record the result of each line in this local file.", valueName: "path"),
+        help: .init(
+            "Record the result of each line in this local file, which must be new without --resume.",
+            valueName: "path"),
         completion: .file())
     var joblog: String?
 
@@ -172,7 +174,7 @@ struct EachCommand: TimeLimitedCommand, Sendable {
     func run() throws {
         do {
             // Invalid options are reported once, not for each line.
-            _ = try self.localOptions.makeJob(self.command)
+            let spec = try self.localOptions.makeJob(self.command).spec()
             if !self.options.outsideWork,
                 let handoff = DaemonDelegatingCommand.find(inJob: self.command)
             {
@@ -180,10 +182,10 @@ struct EachCommand: TimeLimitedCommand, Sendable {
                     summary: "cannot run the command", why: handoff.problem, next: handoff.remedy,
                     exitStatus: .badData)
             }
-            if let mistake = ShellScriptMistake(in: self.command) {
+            if let finding = ShellScriptProblem(in: self.command, isSet: spec.maySet) {
                 throw CommandFailure(
-                    summary: "cannot run the command", why: "the script " + mistake.problem,
-                    next: mistake.remedy, exitStatus: .badData)
+                    summary: "cannot run the command", why: "the script " + finding.problem,
+                    next: finding.remedy, exitStatus: .badData)
             }
             Output.noteLiteralVariables(in: self.command, self.options.environment)
             if let column = EachTemplate(self.command).columnPlaceholder {

@@ -1,4 +1,5 @@
 internal import HoldfastRunCore
+internal import HoldfastShell
 
 /// Converts a Procfile to one job for each process type.
 enum ProcfileConverter {
@@ -47,7 +48,9 @@ enum ProcfileConverter {
             }
             let prefix = count > 1 ? directory.fileName + "/" : ""
             var job = ImportedJob(key: prefix + name, id: "\(index) \(name)", origin: line)
-            job.setCommand(.shell(command), line)
+            // Heroku runs each command with bash.
+            let needsBash = ShellScriptProblem(in: ["sh", "-c", command])?.needsBash == true
+            job.setCommand(needsBash ? .arguments(["bash", "-c", command]) : .shell(command), line)
             job.set("stop.processes", "all", line, remark: "as on Heroku")
             if let user = context.options.user {
                 job.set("user", user, line)

@@ -156,7 +156,7 @@ struct EnvironmentFileScanner {
         self.earlier.last { $0.name[...] == name }?.value
     }
 
-    /// Whether the text goes on with `NAME=`, or has ended, so that it is hardly a continued value.
+    /// Whether the text continues with `NAME=`, or has ended, so that it is hardly a continued value.
     private var startsWithAssignment: Bool {
         let name = self.rest.prefix {
             $0 == 0x5F || (0x41...0x5A).contains($0) || (0x30...0x39).contains($0)
