@@ -166,6 +166,9 @@ extension RecordSamples {
                 $0.successCodes = Array(0...9)
             },
             self.job("literal") { ($0.isStrict, $0.isLiteral) = (true, true) },
+            self.job("listed-account") {
+                ($0.role, $0.user, $0.needsListedAccount) = (.operator, "app", true)
+            },
             self.job("disposable") {
                 $0.container = JobContainer(image: "nginx")
                 $0.container?.disposable = ["/data"]

@@ -78,6 +78,11 @@ package struct HostConfiguration: Equatable, Sendable {
         self.access.operators != nil || self.api?.roles.values.contains(.operate) == true
     }
 
+    /// The accounts that an operator may choose for a job.
+    package var operatorUsers: [String] {
+        self.access.operatorUsers + (self.user.map { [$0] } ?? [])
+    }
+
     /// The settings for serving the API over TCP to clients that have a TLS certificate.
     package struct RemoteAPI: Equatable, Sendable {
         package var listen: PeerAddress
@@ -189,6 +194,10 @@ package struct HostConfiguration: Equatable, Sendable {
         package var group: String?
         /// The group whose members may change jobs, locks and values, but not cluster membership.
         package var operators: String?
+        /// The accounts that an operator may choose for a job, besides the default one.
+        package var operatorUsers: [String] = []
+        /// Whether the members of `group` have no role, because the file that would say so cannot be read.
+        package var isGroupSuspended = false
         /// The lock names that users other than operators may acquire, or `nil` to allow every
         /// name.
         ///
@@ -198,6 +207,9 @@ package struct HostConfiguration: Equatable, Sendable {
         package var quota = Quota()
 
         package static let defaultGroup = "holdfast"
+        static let fields = [
+            "others", "http", "group", "operators", "operator_users", "locks", "grants", "quota",
+        ]
 
         package init(others: Visibility = .state, group: String? = nil, operators: String? = nil) {
             self.others = others

@@ -23,22 +23,32 @@ extension ClusterCache {
             guard stored == nil, let pool = key.template else {
                 return (key, spec.admitted(over: stored))
             }
-            let spared = siblings[pool] ?? self.sparedInstances(of: pool)
-            siblings[pool] = spared
-            let isSpared = spared.contains { spec.isInstance(key, like: $1, $0) }
-            return (key, spec.admitted(over: isSpared ? spec : nil))
+            let others = siblings[pool] ?? self.storedInstances(of: pool)
+            siblings[pool] = others
+            var admitted = spec.admitted(over: nil)
+            // An instance's name could itself be a command, if an operator chose it.
+            let isNumbered = UInt32(key.text.dropFirst(pool.text.count)) != nil
+            let model = others.first { otherKey, other in
+                (!other.isStrict || admitted.needsListedAccount)
+                    && spec.isInstance(key, like: other, otherKey)
+            }?.1
+            if model?.isStrict == false { admitted = spec.admitted(over: spec) }
+            if let model, isNumbered, model.user == spec.user, !model.needsListedAccount {
+                admitted.needsListedAccount = false
+            }
+            return (key, admitted)
         }
     }
 
-    private func sparedInstances(of pool: Key) -> [(Key, JobSpec)] {
-        let instances = (self.index.pools[pool]?.all ?? []).lazy.compactMap {
-            key -> (Key, JobSpec)? in
-            guard let job = self.keys[key]?.record.job, !job.isTransient, !job.spec.isStrict else {
-                return nil
-            }
+    /// Returns some instances of a pool, and first those that are not strict.
+    private func storedInstances(of pool: Key) -> [(Key, JobSpec)] {
+        let instances = (self.index.pools[pool]?.all ?? []).compactMap { key -> (Key, JobSpec)? in
+            guard let job = self.keys[key]?.record.job, !job.isTransient else { return nil }
             return (key, job.spec)
         }
-        return Array(instances.prefix(Self.comparedSiblingCount))
+        return Array(
+            (instances.filter { !$1.isStrict } + instances.filter(\.1.isStrict)).prefix(
+                Self.comparedSiblingCount))
     }
 
     /// Returns whether an admitted definition is one to which the rules apply.
@@ -55,7 +65,7 @@ extension ClusterCache {
         }
     }
 
-    /// Returns the error for the first new or changed job in whose source the client has found a mistake.
+    /// Returns the error for the first new or changed job in whose source the client has found an error.
     func objectionFailure(in request: DeploymentRequest) -> APIFailure? {
         for job in request.jobs {
             guard let (problem, remedy) = job.objection, let spec = job.target.spec,
@@ -189,6 +199,15 @@ extension ClusterCache {
         let spared = jobs.filter { !$1.isStrict }
         let reasons =
             JobHazard.find(in: spared, beside: jobs).map { ("'\($0.field.rawValue)'", $0.key) }
+            + spared.filter { $1.role == .operator && $1.user != nil }.map {
+                (
+                    "'user', if an operator makes it and 'access.operator_users' lacks that account",
+                    $0.0
+                )
+            }
+            + spared.filter { $1.user == nil && !$1.plan.environmentFiles.isEmpty }.map {
+                ("'env_file' without 'user', unless the default account may read it", $0.0)
+            }
             + spared.filter(\.1.hasMovableState).map {
                 ("'state_directory', unless it is on a network file system", $0.0)
             }
@@ -208,5 +227,21 @@ extension APIFailure {
         self.init(
             status: 409, summary: "cannot accept job '\(hazard.key)'", why: hazard.problem,
             next: hazard.remedy + "; nothing was changed", exit: .badData)
+    }
+}
+
+extension APIServiceContext {
+    /// Returns the error for the first new or changed job for which an operator has chosen an unlisted account (G24).
+    func accountFailure(for jobs: [(Key, JobSpec)]) -> APIFailure? {
+        for (key, spec) in jobs where spec.needsListedAccount {
+            guard let user = spec.user, !self.hostInfo.operatorUsers.contains(user),
+                self.node.cache.isNewOrChanged(key, spec)
+            else { continue }
+            let refusal = HostJobLaunchPolicy.OperatorRefusal(unlisted: user)
+            return APIFailure(
+                status: 403, summary: "an operator cannot declare job '\(key)'", why: refusal.why,
+                next: refusal.remedy + "; nothing was changed", exit: .notPermitted)
+        }
+        return nil
     }
 }

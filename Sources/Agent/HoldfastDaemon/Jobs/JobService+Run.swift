@@ -44,7 +44,8 @@ extension JobService {
             let job = job.admitted(over: stored?.spec)
             // A declared job wins, and the same definition is no new one.
             if stored?.isTransient != false, stored?.spec != job,
-                let failure = self.node.cache.admissionFailure(for: [(key, job)])
+                let failure = self.context.accountFailure(for: [(key, job)])
+                    ?? self.node.cache.admissionFailure(for: [(key, job)])
             {
                 return reply(.failure(failure))
             }

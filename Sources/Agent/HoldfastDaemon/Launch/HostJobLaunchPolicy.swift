@@ -12,6 +12,7 @@ package struct HostJobLaunchPolicy: Sendable {
     private let users: HostConfiguration.AllowedUsers
     private let allow: HostConfiguration.JobRestrictions
     private let administratorGroup: String
+    private let operatorUsers: [String]
     /// Whether an administrator's jobs may run as the agent's user, who administers the cluster.
     private let allowsAgentUser: Bool
     private let agentUserID: UInt32
@@ -27,6 +28,7 @@ package struct HostJobLaunchPolicy: Sendable {
         self.addressRanges = configuration.addressRanges
         self.administratorGroup =
             configuration.access.group ?? HostConfiguration.AccessControl.defaultGroup
+        self.operatorUsers = configuration.operatorUsers
         self.allowsAgentUser = configuration.user == nil
         self.agentUserID = agentUserID
         self.defaultUser = configuration.user
@@ -101,7 +103,7 @@ package struct HostJobLaunchPolicy: Sendable {
     /// Returns why an operator's job may not run with this account and plan, or `nil` if it may
     /// (G24).
     ///
-    /// The result depends on this host's accounts, but not on its `users`, `allow` or operators.
+    /// The result depends on this host's accounts and `operator_users`, but not on its `users` or `allow`.
     /// Without an account, only the plan is checked.
     ///
     /// - Throws: `LaunchPreparationError` if a lookup fails.
@@ -121,6 +123,11 @@ package struct HostJobLaunchPolicy: Sendable {
                 return OperatorRefusal(
                     why: "user '\(account.name)' is not in group ID \(account.groupID)",
                     remedy: "choose another 'group'")
+            }
+            if spec.needsListedAccount, spec.isStrict,
+                try !Self.contains(account, in: self.operatorUsers)
+            {
+                return OperatorRefusal(unlisted: account.name)
             }
         }
         if plan.preStart.contains(where: \.runsAsRoot) {
@@ -142,6 +149,11 @@ package struct HostJobLaunchPolicy: Sendable {
                 remedy: "lower it to \(maximum) or less")
         }
         return nil
+    }
+
+    /// Returns whether jobs that name no user share this account.
+    func isShared(_ account: UserAccount) -> Bool {
+        self.defaultUser.map { $0 == account.name || UInt32($0) == account.userID } ?? false
     }
 
     /// Returns the hard limit that jobs inherit from the guard's unit.
@@ -227,5 +239,12 @@ package struct HostJobLaunchPolicy: Sendable {
         while let shell = getusershell() { shells.insert(String(cString: shell)) }
         endusershell()
         return shells.sorted()
+    }
+}
+
+extension HostJobLaunchPolicy.OperatorRefusal {
+    init(unlisted user: String) {
+        self.why = "user '\(user)' is not in 'access.operator_users' of the host configuration"
+        self.remedy = "remove 'user', or have that account listed on every host"
     }
 }

@@ -20,6 +20,8 @@ package struct HostInfo: Sendable {
     private(set) var discovery: PeerDiscovery?
     /// The absolute path of the host configuration file.
     var configurationFile: String?
+    /// The accounts that an operator may choose for a job.
+    private(set) var operatorUsers: [String] = []
     /// The driver of the external store, if the host configuration names one.
     private(set) var store: StoreDriver?
     var crashHistory: CrashHistory?
@@ -61,6 +63,7 @@ extension HostInfo {
         (self.crashHistory, self.advice, self.sequences) = (crashHistory, advice, sequences)
         self.configurationFile = ConfigurationFile.absolutePath(source.file)
         self.store = StoreDriver(configuration)
+        self.operatorUsers = configuration.operatorUsers
         self.discovery = configuration.discover.map {
             PeerDiscovery(source: $0, defaultPort: configuration.listen?.port ?? 7411)
         }

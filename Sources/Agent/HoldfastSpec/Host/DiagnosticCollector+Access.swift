@@ -7,7 +7,7 @@ extension DiagnosticCollector {
         var access = HostConfiguration.AccessControl()
         let table = YAMLFieldTable(
             node, of: "access",
-            known: ["others", "http", "group", "operators", "locks", "grants", "quota"],
+            known: HostConfiguration.AccessControl.fields,
             &self)
         let words = HostConfiguration.AccessControl.Visibility.allCases.map { ($0.rawValue, $0) }
         if let node = table["others"] {
@@ -19,6 +19,11 @@ extension DiagnosticCollector {
         }
         access.group = self.parseAccessAccount("group", in: table)
         access.operators = self.parseAccessAccount("operators", in: table)
+        for item in table["operator_users"]?.asList ?? [] {
+            guard let name = self.parseString(item, of: "operator_users") else { continue }
+            self.checkAccount(name, of: "operator_users")
+            access.operatorUsers.append(name.value)
+        }
         access.locks = table["locks"].map { self.parsePatterns($0, of: "lock") }
         if let node = table["grants"] {
             access.grants = self.parseList(node, of: "grants", atMost: 1000).compactMap {

@@ -19,6 +19,6 @@ extension JobSpec {
         guard let job, !job.isTransient, job.spec.role > self.role else { return self }
         var raised = self
         raised.role = job.spec.role
-        return raised == job.spec ? raised : self
+        return raised == job.spec ? job.spec : self
     }
 }

@@ -19,9 +19,10 @@ extension JobSpec {
     /// first launch under the new rules, which would otherwise be that of some later failover.
     package func admitted(over stored: JobSpec?) -> JobSpec {
         var spec = self
+        spec.needsListedAccount = self.role == .operator && self.user != nil
         spec.isStrict = !self.isClusterAlerts
         guard let stored, !stored.isStrict else { return spec }
-        var spared = self
+        var spared = spec
         (spared.isStrict, spared.freezesWithoutLimit) = (false, false)
         spared.keepDefaults(of: stored)
         return stored.isRunEquivalent(to: spared) ? spared : spec
@@ -51,16 +52,17 @@ extension JobSpec {
 
     // MARK: The stored form
 
-    /// The success codes, with four flags in the number of repetitions or in the order.
+    /// The success codes, with five flags in the number of repetitions or in the order.
     ///
     /// 1.0.0-rc3 rejects a new field, and restarts a job whose file it reads differently from the
     /// stored definition. It makes an exception for these codes, and only looks them up. A long
     /// list is rotated, because it may have no room to grow.
     var storedSuccessCodes: [UInt8] {
         get {
-            let flags =
-                (self.isStrict ? 1 : 0) | (self.allowsOutsideWork ? 2 : 0)
-                | (self.freezesWithoutLimit ? 4 : 0) | (self.isLiteral ? 8 : 0)
+            let flags = [
+                self.needsListedAccount, self.isLiteral, self.freezesWithoutLimit,
+                self.allowsOutsideWork, self.isStrict,
+            ].reduce(0) { 2 * $0 + ($1 ? 1 : 0) }
             let codes = self.successCodes
             guard flags != 0, let first = codes.first else { return codes }
             return codes.count > flags
@@ -74,7 +76,7 @@ extension JobSpec {
             (self.isStrict, self.allowsOutsideWork, self.freezesWithoutLimit) = (
                 flags & 1 != 0, flags & 2 != 0, flags & 4 != 0
             )
-            self.isLiteral = flags & 8 != 0
+            (self.isLiteral, self.needsListedAccount) = (flags & 8 != 0, flags & 16 != 0)
         }
     }
 }

@@ -29,8 +29,12 @@ package struct JobSpec: Hashable, Sendable {
     package var freezesWithoutLimit = false
     /// Whether work that the job hands to a daemon or another machine may outlive its run.
     package var allowsOutsideWork = false
-    /// Whether the commands and variables are meant as written, even where they look like mistakes.
+    /// Whether the commands and variables are meant as written, even where they look like errors.
     package var isLiteral = false
+    /// Whether an operator has chosen `user`, so that a host must list that account for operators (G24).
+    ///
+    /// The agent that accepts a definition sets it. `role` cannot tell, because a task or a rollback can lower that.
+    @Incidental package var needsListedAccount = false
     package var logs: LogPolicy
     /// The policy for processes that outlive the main process, as it is stored.
     ///

@@ -148,6 +148,18 @@ struct LaunchSpecBuilderTests {
         #expect(try !launch(.operator) { _ in }.get().allowsRoot)
     }
 
+    @Test("G24: The account that an operator has chosen must be listed, unless the job is spared")
+    func listedAccounts() throws {
+        var job = JobSpec(command: ["/bin/true"], user: "bin")
+        job.role = .operator
+        var access = HostConfiguration.AccessControl()
+        #expect(self.succeeded(try self.prepare(job.admitted(over: job), users: .any)))
+        #expect(!self.succeeded(try self.prepare(job.admitted(over: nil), users: .any)))
+        access.operatorUsers = ["bin"]
+        #expect(
+            self.succeeded(try self.prepare(job.admitted(over: nil), users: .any, access: access)))
+    }
+
     @Test("A job cannot use a group that its user is not a member of")
     func groups() throws {
         let number = "\(getuid() + 4242)"

@@ -24,8 +24,10 @@ extension EndToEndTests {
 
         private static func run(_ body: (Cluster, _ h2: TestHost) throws -> Void) throws {
             try Cluster.runOnMachines(setup: Self.setup) { cluster in
-                try cluster.hosts[0].configure("access", "{operators: ops}")
-                try cluster.hosts[0].restartAgent()
+                let users = "operator_users: [bob, super]"
+                try cluster.hosts[0].configure("access", "{operators: ops, \(users)}")
+                try cluster.hosts[1].configure("access", "{\(users)}")
+                for host in cluster.hosts.prefix(2) { try host.restartAgent() }
                 try cluster.waitUntilServing()
                 try cluster.expectCommand(
                     "echo super:x:0:0::/:/bin/sh >> /etc/passwd", at: cluster.hosts[1])
@@ -118,6 +120,48 @@ extension EndToEndTests {
                 try cluster.expectCommand(
                     "holdfast run own --attach --user root --require host=h1 -- id",
                     prints: "uid=0")
+            }
+        }
+
+        @Test(
+            "G24: An operator chooses no unlisted account, but can scale and revert an administrator's pool"
+        )
+        func listedAccounts() throws {
+            try Self.run { cluster, _ in
+                let pool = "command: [sleep, '1000'], user: app, instances: "
+                func apply(_ fields: String, as user: String = "") -> String {
+                    Self.apply("web@", fields, as: user).replacing(
+                        "--no-wait", with: "--set web --min-healthy-time 0s")
+                }
+                try cluster.expectCommand(apply(pool + "1"))
+                try cluster.expectCommand(apply(pool + "1, nice: 1"))
+                for command in [
+                    apply(pool + "1, nice: 2", as: Self.bob),
+                    apply(pool + "1, nice: 1, on_failure: id", as: Self.bob),
+                    "\(Self.bob) holdfast run a --user app --directory / -- id",
+                    "\(Self.bob) holdfast run a --like web@1 -- id",
+                ] {
+                    try cluster.expectCommand(
+                        command, status: 77, prints: "'access.operator_users'")
+                }
+                try cluster.expectCommand(apply(pool + "2, nice: 1", as: Self.bob), prints: "web@2")
+                try cluster.expectCommand(
+                    "\(Self.bob) holdfast undo web@1 --to 1 --min-healthy-time 0s")
+            }
+        }
+
+        @Test("A job of the default account gets no file that this account may not read")
+        func sharedAccount() throws {
+            try Self.run { cluster, h2 in
+                try cluster.expectCommand("install -m 600 <(echo A=secret) /etc/private", at: h2)
+                let job = "command: [env], env_file: /etc/private, schedule: {every: 1d}"
+                try cluster.expectCommand(
+                    Self.apply("a", job), status: 65, prints: "its own 'user'")
+                try cluster.expectCommand(Self.apply("a", job + ", user: app"))
+                let run =
+                    "holdfast run b --attach --directory / --require host=h2 --env-file /etc/private"
+                try cluster.expectCommand("! \(run) -- env", prints: "its own 'user'")
+                try cluster.expectCommand("\(run) --user app -- env", prints: "A=secret")
             }
         }
 
