@@ -381,7 +381,7 @@ package final class Agent: Sendable {
             launchSpecBuilder: LaunchSpecBuilder(
                 host: configuration.name,
                 policy: HostJobLaunchPolicy(configuration, agentUserID: getuid()),
-                threads: self.threads, loop: loop),
+                logs: logs, threads: self.threads, loop: loop),
             vmClock: vmClock, logs: logs, notifications: notifications, lease: configuration.lease,
             logger: self.logger, loop: loop
         ) { request in

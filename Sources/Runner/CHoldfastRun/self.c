@@ -6,6 +6,7 @@
 #include <sched.h>
 #include <signal.h>
 #include <stdio.h>
+#include <sys/mman.h>
 #include <sys/mount.h>
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
@@ -95,4 +96,13 @@ int holdfast_run_mount_bind(const char *source, const char *path) {
     if (mount(source, path, NULL, MS_BIND, NULL) < 0) return -errno;
     if (mount(NULL, path, NULL, flags, NULL) == 0) return 0;
     return result_of(mount(NULL, path, NULL, flags | MS_NOEXEC, NULL));
+}
+
+int holdfast_run_set_input(const char *bytes, long count) {
+    int file = memfd_create("holdfast-input", MFD_CLOEXEC);
+    if (file < 0) return -errno;
+    errno = ENOSPC;
+    int result = pwrite(file, bytes, count, 0) == count && dup2(file, STDIN_FILENO) >= 0 ? 0 : -errno;
+    close(file);
+    return result;
 }

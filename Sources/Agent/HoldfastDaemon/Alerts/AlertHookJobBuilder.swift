@@ -1,6 +1,7 @@
 import HoldfastAPI
 import HoldfastControllers
 import HoldfastCore
+import HoldfastGuardCore
 import HoldfastRecords
 import NIOCore
 
@@ -10,10 +11,10 @@ import NIOCore
 struct AlertHookJobBuilder {
     /// The maximum number of jobs whose last log lines are included in one message.
     private static let maxExcerptJobs = 5
-    private static let excerptLines = 10
-    private static let excerptBytes = 4000
+    static let excerptLines = 10
+    static let excerptBytes = 4000
     private static let maxTextBytes = 24_000
-    private static let excerptTimeout = TimeAmount.seconds(3)
+    static let excerptTimeout = TimeAmount.seconds(3)
 
     let node: APILoopNodeClient
 
@@ -23,31 +24,63 @@ struct AlertHookJobBuilder {
     ) {
         let failures = message.updates.prefix(Self.maxExcerptJobs).filter { !$0.state.isOver }
         guard !failures.isEmpty else { return completion(Self.job(message, id: key.text, [:])) }
+        // The variables of a task are not among those of its queue's alert.
+        let runs = failures.compactMap(self.readableRun).filter { run in
+            let own = (try? Key(run.key)).flatMap {
+                self.node.cache.keys[$0]?.record.job?.spec.environment
+            }
+            return own?.allSatisfy {
+                $0.name.hasPrefix("HOLDFAST_") || message.updates[0].spec.environment.contains($0)
+            } == true
+        }
+        // Only the runner of the alert knows the values of an `env_file`.
+        guard message.updates[0].spec.plan.environmentFiles.isEmpty else {
+            let output = failures.map { ($0.key, self.lastLine(of: $0)) }
+            var job = Self.job(message, id: key.text, Dictionary(output) { $1 })
+            let host = failures.compactMap(\.state.host).first
+            DeferredAlertOutput.request(runs, on: host, of: message.updates[0].spec, for: &job)
+            return completion(job)
+        }
         var output: [Key: String] = [:]
         for update in failures {
             self.fetchExcerpt(update) {
-                output[update.key] = $0
+                output[update.key] = $0 + self.lastLine(of: update)
                 guard output.count == failures.count else { return }
                 completion(Self.job(message, id: key.text, output))
             }
         }
     }
 
-    /// Fetches the last log lines of the failed run.
-    private func fetchExcerpt(
-        _ update: AlertPolicy.Update, _ completion: @escaping (String) -> Void
-    ) {
-        let token = update.state.token
-        let key = self.slot(of: update) ?? update.key
+    /// Returns the failed run, if the alert may have its output.
+    private func readableRun(_ update: AlertPolicy.Update) -> RunID? {
+        let (token, key) = (update.state.token, self.slot(of: update) ?? update.key)
         // The hook runs as the job's user, who must not see the output of runs under another user.
         let host = update.state.host.flatMap { try? HostName($0) }
         guard host.map(self.node.cache.hosts.contains) != false,
             token > self.node.cache.keys[key]?.record.job?.visibleRunFloor ?? .max
-        else {
-            return completion("")
-        }
-        let last = self.node.cache.keys[key]?.record.lastOutcome
-        let lastLine = last?.token == token ? last?.details.lastLine : nil
+        else { return nil }
+        return RunID(key: key.text, token: token)
+    }
+
+    /// Returns the line that the runner has reported and masked, or an empty text.
+    private func lastLine(of update: AlertPolicy.Update) -> String {
+        let last = self.node.cache.keys[self.slot(of: update) ?? update.key]?.record.lastOutcome
+        guard self.readableRun(update) != nil, last?.token == update.state.token,
+            let line = last?.details.lastLine
+        else { return "" }
+        return "\nlast output of the probe or hook: " + TerminalSanitizer.sanitize(line)
+    }
+
+    /// Fetches the last log lines of the failed run, with the values of its `env` masked.
+    private func fetchExcerpt(
+        _ update: AlertPolicy.Update, _ completion: @escaping (String) -> Void
+    ) {
+        guard let run = self.readableRun(update) else { return completion("") }
+        let key = self.slot(of: update) ?? update.key
+        // A task has variables of its own.
+        let variables =
+            update.spec.environment
+            + (self.node.cache.keys[key]?.record.job?.spec.environment ?? [])
         var (tail, formatter) = (OutputTail(limit: Self.excerptBytes), LogTextFormatter())
         func append(_ event: LogStreamEvent) { tail.append(formatter.bytes(of: event)) }
         var (isFinished, cancel) = (false, Cancellation?.none)
@@ -55,14 +88,12 @@ struct AlertHookJobBuilder {
             guard !isFinished else { return }
             isFinished = true
             cancel.take()?()
-            let line = lastLine.map { "\nlast output of the probe or hook: \($0)" } ?? ""
-            tail.append(line.utf8)
-            completion(tail.text)
+            completion(SecretMask(variables.map(\.value)).apply(to: tail.text))
         }
         self.node.loop.assumeIsolated().scheduleTask(in: Self.excerptTimeout, end)
         let query = LogQuery(
-            lines: Self.excerptLines, host: host,
-            filter: JobLogReadOptions(runs: token...token))
+            lines: Self.excerptLines, host: update.state.host.flatMap { try? HostName($0) },
+            filter: JobLogReadOptions(runs: run.token...run.token))
         cancel = self.node.mergeLogs(of: key, query, above: 0) { signal in
             switch signal {
             case .opened: break
@@ -105,7 +136,9 @@ struct AlertHookJobBuilder {
             spec.environment.filter { !$0.name.hasPrefix("HOLDFAST_ALERT") } + alertVariables
         // The job's user, directory or environment may itself be the cause of the failure.
         let hasAccount = ![.unknownAccount, .accountNotAllowed, .operatorNotAllowed].contains(cause)
-        if cause == .environmentNotAllowed { environment = alertVariables }
+        if cause == .environmentNotAllowed || !hasAccount && spec.user != nil {
+            environment = alertVariables
+        }
         var job = JobSpec(
             command: first.command,
             environment: environment.sorted { ByteEqualString($0.name) < ByteEqualString($1.name) },

@@ -52,6 +52,8 @@ final class OutputExcerptReader {
         var (tail, formatter) = (
             OutputTail(limit: bounds.bytes), LogTextFormatter(namesFirstRun: run == nil)
         )
+        let mask = SecretMask(
+            self.jobs.node.cache.keys[key]?.record.job?.spec.environment.map(\.value) ?? [])
         var (isFinished, cancel, timer) = (false, Cancellation?.none, Scheduled<Void>?.none)
         func finish(_ failure: APIFailure?) {
             guard !exchange(&isFinished, with: true) else { return }
@@ -59,7 +61,7 @@ final class OutputExcerptReader {
             cancel.take()?()
             self.readCounts[user, default: 1] -= 1
             if self.readCounts[user] == 0 { self.readCounts[user] = nil }
-            completion(failure.map { .failure($0) } ?? .success(tail.text))
+            completion(failure.map { .failure($0) } ?? .success(mask.apply(to: tail.text)))
         }
         timer = self.jobs.node.loop.assumeIsolated().scheduleTask(in: bounds.time) {
             tail.append(Array("\n[holdfast: timed out; run 'holdfast logs' for the rest]\n".utf8))

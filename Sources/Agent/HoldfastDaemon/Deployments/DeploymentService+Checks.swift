@@ -39,6 +39,7 @@ extension DeploymentService {
                 plan?.prunes ?? deleted.contains { self.node.cache.keys[$0]?.record.canRun == true }
             if let failure = self.context.validationFailure(for: jobs, dropping: dropped)
                 ?? self.upgradeFailure(request, jobs, prunes: prunes)
+                ?? self.context.accountFailure(for: request.options.kind == .apply ? jobs : [])
                 ?? self.node.cache.objectionFailure(in: request)
                 ?? self.node.cache.admissionFailure(
                     for: request.options.kind == .apply ? jobs : [], areDeclared: true,
@@ -140,8 +141,16 @@ extension DeploymentService {
         }
         let stateful = cache.underPresentRules(
             jobs.filter { $1.hasMovableState && cache.isNewOrChanged($0, $1) })
-        guard !asked.isEmpty || !stateful.isEmpty, let hosts else { return completion(nil) }
-        hosts.check(asked.map { ($0.key, $0.spec) } + stateful, within: Self.surveyTimeout) {
+        let sharing = cache.underPresentRules(
+            jobs.filter {
+                $1.user == nil && !$1.plan.environmentFiles.isEmpty && cache.isNewOrChanged($0, $1)
+            })
+        guard !asked.isEmpty || !stateful.isEmpty || !sharing.isEmpty, let hosts else {
+            return completion(nil)
+        }
+        hosts.check(
+            asked.map { ($0.key, $0.spec) } + stateful + sharing, within: Self.surveyTimeout
+        ) {
             survey in
             let inherited = cache.localStates(of: dropped)
             for (key, spec) in stateful {
@@ -159,6 +168,14 @@ extension DeploymentService {
                 guard let problem = survey.commonProblem(with: needs, of: spec) else { continue }
                 let host = cache.lastHost(of: key)?.text
                 return completion(APIFailure(JobHazard.localState(of: key, problem, host: host)))
+            }
+            for (key, spec) in sharing {
+                let needs = spec.plan.environmentFiles.map { Prerequisite.sharedFile($0.path) }
+                guard let problem = survey.commonProblem(with: needs, of: spec) else { continue }
+                return completion(
+                    refusal(
+                        key, why: problem + ", and every job without 'user' could read its values",
+                        next: "give the job its own 'user'"))
             }
             for (key, spec, old) in asked {
                 guard

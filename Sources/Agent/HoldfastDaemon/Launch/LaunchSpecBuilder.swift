@@ -66,6 +66,7 @@ package final class LaunchSpecBuilder {
     private var lookups: [AccountName: (start: NIODeadline, result: Lookup)] = [:]
     private let host: HostName
     private let policy: HostJobLaunchPolicy
+    private let logs: LogCollector?
     private let threads: NIOThreadPool
     private let loop: any EventLoop
 
@@ -74,11 +75,14 @@ package final class LaunchSpecBuilder {
     /// - Parameters:
     ///   - host: The host name, which is exported to each job's environment.
     ///   - policy: The users and programs that jobs may use on this host.
+    ///   - logs: The source of the output in alerts.
     ///   - threads: The thread pool for lookups that may block.
     ///   - loop: The event loop on which completions are called.
     package init(
-        host: HostName, policy: HostJobLaunchPolicy, threads: NIOThreadPool, loop: any EventLoop
+        host: HostName, policy: HostJobLaunchPolicy, logs: LogCollector? = nil,
+        threads: NIOThreadPool, loop: any EventLoop
     ) {
+        self.logs = logs
         self.host = host
         self.policy = policy
         self.threads = threads
@@ -124,6 +128,13 @@ package final class LaunchSpecBuilder {
         _ name: RunID, epoch: Epoch, _ spec: JobSpec, number: UInt64? = nil,
         _ completion: @escaping (Result<LaunchSpec, LaunchPreparationError>) -> Void
     ) {
+        if let logs,
+            let completed = DeferredAlertOutput.complete(spec, of: name, from: logs, on: self.loop)
+        {
+            return completed.assumeIsolated().whenSuccess {
+                self.prepare(name, epoch: epoch, $0, number: number, completion)
+            }
+        }
         let (host, policy) = (self.host, self.policy)
         var resolved = spec
         resolved.user = spec.user ?? policy.defaultUser
@@ -200,6 +211,7 @@ package final class LaunchSpecBuilder {
                 if !order.allowsRoot { try Self.checkNeedsNoRoot(spec.plan) }
                 var plan = try RunnerPlan(spec, account)
                 (plan.defaultVariableCount, plan.isContainer) = (UInt8(defaultCount), isContainer)
+                plan.sharesAccount = plan.refusesUnclearVariables && policy.isShared(account)
                 order.plan = plan.bytes
             }
             order.stdinEntryIndex = environment.firstIndex { $0.name == AlertJobRules.textVariable }

@@ -1,3 +1,4 @@
+import CHoldfastLinux
 import Glibc
 import HoldfastGuardCore
 import HoldfastLinux
@@ -73,8 +74,30 @@ struct PrerequisiteInspector: Sendable {
         case .networkState(let name):
             return HostPrerequisiteCheck.stateParents.allSatisfy { view.isLocal("\($0)/\(name)") }
                 ? Problem(text: "the 'state_directory' '\(name)' is on a local disk") : nil
+        case .sharedFile(let path):
+            guard let user = self.policy.defaultUser, view.isVisible(path),
+                let account = try? UserAccount.resolve(user: user, group: nil),
+                Self.denies(path, to: account)
+            else { return nil }
+            return Problem(text: "the default account may not read the env_file '\(path)'")
         case .user, .group, .scriptProgram, .file: return nil
         }
+    }
+
+    /// Returns whether the mode of a file, or of a directory above it, certainly keeps an account from reading it.
+    private static func denies(_ path: String, to account: UserAccount) -> Bool {
+        let names = path.split(separator: "/")
+        return account.userID != 0
+            && names.indices.contains { index in
+                let part = "/" + names[...index].joined(separator: "/")
+                var status = stat()
+                guard stat(part, &status) == 0,
+                    getxattr(part, "system.posix_acl_access", nil, 0) < 0
+                else { return false }
+                let isInGroup = (account.groups + [account.groupID]).contains(status.st_gid)
+                let shift: mode_t = status.st_uid == account.userID ? 6 : isInGroup ? 3 : 0
+                return status.st_mode >> shift & (index == names.count - 1 ? 4 : 1) == 0
+            }
     }
 
     private func accountProblem(_ user: String?, _ group: String?) -> Problem? {

@@ -91,6 +91,7 @@ extension ByteWriter {
             case .file(let path): (8, path, nil, nil)
             case .controller(let name): (9, name, nil, nil)
             case .networkState(let name): (10, name, nil, nil)
+            case .sharedFile(let path): (11, path, nil, nil)
             }
         self.write(fields.tag)
         for text in [fields.1, fields.2, fields.3] { self.write(text) { $0.write($1) } }
@@ -115,6 +116,7 @@ extension ByteReader {
         case (8, let path?): return .file(path)
         case (9, let name?): return .controller(name)
         case (10, let name?): return .networkState(name)
+        case (11, let path?): return .sharedFile(path)
         default: throw .unknown
         }
     }

@@ -84,7 +84,8 @@ final class PrerequisiteResponder {
         switch prerequisite {
         case .user, .group, .account: "/etc/passwd"
         case .variable, .controller: "/sys"
-        case .directory(let path), .scriptProgram(let path), .file(let path): path
+        case .directory(let path), .scriptProgram(let path), .file(let path), .sharedFile(let path):
+            path
         case .networkState(let name): "/var/lib/" + name
         case .program(let name, let searchPath, let directory):
             name.hasPrefix("/") ? name : directory ?? searchPath ?? "/usr/bin"

@@ -166,7 +166,12 @@ final class PrerequisiteService {
         guard host != self.node.host, !Version.isAtLeast(release, "1.0.0-rc4") else {
             return questions
         }
-        return questions.filter { if case .networkState = $0 { false } else { true } }
+        return questions.filter {
+            switch $0 {
+            case .networkState, .sharedFile: false
+            default: true
+            }
+        }
     }
 
     private func ask(

@@ -205,6 +205,7 @@ struct PrerequisiteSurvey: Sendable {
             case .program, .scriptProgram: ("the program", "install the program")
             case .file where finding.field != .envFile: ("a volume", "create or mount the volume")
             case .file: ("a file", "create the file")
+            case .sharedFile: (nil, "give the job its own 'user'")
             case .networkState: (nil, "mount a network file system there")
             case .controller:
                 (nil, "enable the controller for the guard's cgroup ('Delegate=yes' in systemd)")

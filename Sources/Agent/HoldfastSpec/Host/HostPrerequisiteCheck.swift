@@ -116,7 +116,7 @@ package enum HostPrerequisiteCheck {
             }
             return describe(
                 "the 'state_directory'", name, isLocal ? "is on a local disk" + location : nil)
-        case .account, .variable, .controller: return nil
+        case .account, .variable, .controller, .sharedFile: return nil
         }
     }
 

@@ -19,6 +19,8 @@ package enum Prerequisite: Hashable, Sendable {
     case controller(String)
     /// A network file system for the state directory with this name.
     case networkState(String)
+    /// The right of the default account to read an `env_file`.
+    case sharedFile(String)
 
     /// A prerequisite, and the field of the job that asks for it.
     package struct Use: Hashable, Sendable {
@@ -78,6 +80,9 @@ extension JobSpec {
         for file in plan.environmentFiles
         where !file.isOptional && !self.isInManagedDirectory(file.path) {
             add(.file(file.path), .envFile)
+        }
+        for file in plan.environmentFiles where self.isStrict && self.user == nil {
+            add(.sharedFile(file.path), .envFile)
         }
         for volume in self.container?.volumes ?? [] where !self.isInManagedDirectory(volume.source)
         {

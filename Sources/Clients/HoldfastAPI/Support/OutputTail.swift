@@ -25,7 +25,11 @@ package struct OutputTail: Sendable {
     package var text: String {
         let whole = TerminalSanitizer.sanitizeMultiline(String(decoding: self.bytes, as: UTF8.self))
         guard self.isCut || whole.utf8.count > self.limit else { return whole }
-        let end = whole.utf8.suffix(self.limit).drop { $0 & 0xC0 == 0x80 }
+        var end = whole.utf8.suffix(self.limit).drop { $0 & 0xC0 == 0x80 }
+        // The rest of a secret whose start was cut off could not be masked.
+        if let cut = end.dropLast().firstIndex(of: 0x0A) ?? end.firstIndex(of: 0x20) {
+            end = end[cut...].dropFirst()
+        }
         return Self.omission + String(decoding: end, as: UTF8.self)
     }
 

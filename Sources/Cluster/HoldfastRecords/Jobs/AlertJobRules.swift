@@ -7,7 +7,7 @@ package enum AlertJobRules {
     /// The environment variable that contains the alert message.
     ///
     /// The command also receives the message on standard input.
-    package static let textVariable = "HOLDFAST_ALERT_TEXT"
+    package static let textVariable = JobVariable.alertText
     /// The time after which a run of an alert command is stopped and retried.
     package static let timeout = Duration.seconds(300)
 

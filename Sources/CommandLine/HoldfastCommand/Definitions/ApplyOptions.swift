@@ -70,7 +70,7 @@ struct ApplyOptions: ParsableArguments {
             if !self.json { report.print($0, of: $1) }
         }
         let (deployment, rows, jobs) = (watcher.deployment, watcher.rows, jobs ?? [])
-        Self.printOutput(ofRevertedIn: rows, client)
+        Self.printOutput(ofRevertedIn: rows, of: jobs, client)
         report.printSideEffects(rows, of: deployment)
         if self.json { try Output.json(ApplyResult(deployment: deployment, results: rows)) }
         try watcher.requireOwnOutcome()
@@ -86,15 +86,24 @@ struct ApplyOptions: ParsableArguments {
 
     /// Prints the end of the first failed run's output, because `show` has nothing to say after a revert.
     private static func printOutput(
-        ofRevertedIn rows: [ApplyResult.JobResult], _ client: HoldfastClient
+        ofRevertedIn rows: [ApplyResult.JobResult], of jobs: [ApplyRequest.Job],
+        _ client: HoldfastClient
     ) {
         guard let row = rows.first(where: { $0.reverted == true && $0.runs == false }),
             let run = row.failedRun, let key = try? Key(row.key)
         else { return }
+        // This output often ends up in a pipeline's log, and only the job's host could mask an `env_file`.
+        guard let spec = try? jobs.first(where: { $0.key == row.key })?.job.storedSpec(of: key),
+            spec.plan.environmentFiles.isEmpty
+        else {
+            return Output.error(
+                "hint: for the output, run 'holdfast logs \(shell: key) --run \(shell: run.token)'")
+        }
+        let mask = SecretMask(spec.environment.map(\.value))
         let output = Mutex(OutputTail(limit: LogPrinter.defaultExcerptBytes))
         try? LogSelection(lines: 10, filter: JobLogReadOptions(runs: run.token...run.token))
             .read(key, with: client) { chunk in output.withLock { $0.append(chunk.bytes) } }
-        for line in output.withLock({ $0.text }).split(separator: "\n") {
+        for line in mask.apply(to: output.withLock { $0.text }).split(separator: "\n") {
             Output.error(TerminalSanitizer.sanitize("\(key) | \(line)"))
         }
     }

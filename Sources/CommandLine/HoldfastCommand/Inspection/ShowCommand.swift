@@ -135,6 +135,7 @@ struct ShowCommand: ParsableCommand {
                 for logQuery in Self.logQueries(document) {
                     var printer = LogPrinter(self.key, logQuery, history, client)
                     printer.excerptBytes = LogPrinter.defaultExcerptBytes
+                    printer.mask = self.mask(for: document)
                     _ = try printer.print()
                 }
             } catch {
@@ -188,9 +189,15 @@ struct ShowCommand: ParsableCommand {
             if isRead == nil { return report }
         }
         report.output = parts.withLock { $0 }.map {
-            .init(host: $0.host, run: $0.run, text: $0.tail.text)
+            .init(
+                host: $0.host, run: $0.run, text: self.mask(for: document).apply(to: $0.tail.text))
         }
         return report
+    }
+
+    private func mask(for document: KeyDocument) -> SecretMask {
+        let spec = self.environment.showEnv ? nil : try? document.job?.storedSpec(of: self.key)
+        return SecretMask(spec?.environment.map(\.value) ?? [])
     }
 
     /// Returns the log queries for the "Last output" section.

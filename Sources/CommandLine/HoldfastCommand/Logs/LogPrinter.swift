@@ -18,6 +18,8 @@ struct LogPrinter: Sendable {
     var isRaw = false
     /// The most bytes to print of each run, if the output is an excerpt in plain text.
     var excerptBytes: Int?
+    /// The values to hide in an excerpt.
+    var mask = SecretMask([])
 
     private var currentRun: Token?
     private var isAtLineStart = true
@@ -93,7 +95,9 @@ struct LogPrinter: Sendable {
     }
 
     private mutating func finishRun() {
-        let rest = self.tail.take().map { Array($0.text.utf8) } ?? self.escaper.finish()
+        let rest =
+            self.tail.take().map { self.mask.apply(to: Array($0.text.utf8)) }
+            ?? self.escaper.finish()
         if !rest.isEmpty { self.write(rest[...]) }
     }
 

@@ -23,6 +23,11 @@ package enum JobVariable {
             }
     }
 
+    /// The message of an alert.
+    package static let alertText = "HOLDFAST_ALERT_TEXT"
+    /// The output that the runner must mask and add to that message.
+    package static let alertOutput = "HOLDFAST_ALERT_OUTPUT"
+
     /// Returns whether a shell accepts the name of a variable.
     ///
     /// dash removes other variables, such as `a.b`, from the environment.

@@ -21,6 +21,8 @@ int holdfast_run_pipe(int ends[2]);
 void holdfast_run_block_signals(bool blocked);
 /* Makes SIGALRM kill this process after `seconds`, unless an exec or a value of 0 cancels it. */
 void holdfast_run_set_alarm(unsigned seconds);
+/* Makes standard input a file with these bytes. Returns 0, or a negative errno value. */
+int holdfast_run_set_input(const char *bytes, long count);
 /* Returns a signalfd for SIGCHLD and SIGCONT that does not block. */
 int holdfast_run_child_signalfd(void);
 

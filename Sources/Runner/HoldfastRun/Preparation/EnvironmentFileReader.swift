@@ -26,6 +26,8 @@ struct EnvironmentFileReader {
     let isInert: Bool
     /// Whether an unclear line fails the launch.
     let isStrict: Bool
+    /// Whether other jobs have the same account, and can therefore read the job's environment.
+    let sharesAccount: Bool
 
     /// Reads the file, which has no variables if it is optional and missing.
     func read() throws(RunStepFailure) -> RunEnvironment.File {
@@ -45,6 +47,10 @@ struct EnvironmentFileReader {
                 "an env_file does not exist; create it, or make it optional with '-' before its path",
                 lastLine: path, cause: .environmentFile
             )
+        case .failed(EACCES) where self.sharesAccount:
+            throw RunStepFailure(
+                "the default account \(self.identity.userName) may not read an env_file, and other jobs share it; "
+                    + "give the job its own 'user'", lastLine: path, cause: .environmentFile)
         case .failed(let number):
             let rule =
                 self.identity.isRunnerRoot && self.identity.allowsRoot
@@ -72,7 +78,11 @@ struct EnvironmentFileReader {
             let fd = Glibc.open(self.file.path, Self.flags)
             opening = fd < 0 ? .failed(errno) : .file(fd, isTrusted: isTrusted)
         }
-        if isTrusted { attempt() } else { try self.identity.withFileAccess(attempt) }
+        if isTrusted, !self.sharesAccount {
+            attempt()
+        } else {
+            try self.identity.withFileAccess(attempt)
+        }
         // A container can create links in its volumes, which could lead to any file of the user.
         if self.isInert, case .file(let fd, _) = opening, !self.isAtItsPath(fd) {
             close(fd)

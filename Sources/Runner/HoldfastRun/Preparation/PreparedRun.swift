@@ -54,6 +54,11 @@ struct PreparedRun {
             let reader = self.reader(of: file)
             self.environment.files.append(try reader.read())
         }
+        if !plan.job.environmentFiles.isEmpty, let text = self.environment.completeAlertText(),
+            case let error = holdfast_run_set_input(text, text.utf8.count), error < 0
+        {
+            throw RunStepFailure("cannot pass the alert's text: " + System.text(-error))
+        }
         if spec.arguments.starts(with: ["/bin/sh", "-c"]),
             let variable = self.environment.files.flatMap(\.contents.variables)
                 .first(where: { !JobVariable.isShellName($0.name) })
@@ -76,7 +81,8 @@ struct PreparedRun {
     private func reader(of file: RunPlan.EnvironmentFile) -> EnvironmentFileReader {
         EnvironmentFileReader(
             file: file, identity: self.identity, rules: self.spec.programRules,
-            isInert: self.environment.isInert, isStrict: self.plan.refusesUnclearVariables)
+            isInert: self.environment.isInert, isStrict: self.plan.refusesUnclearVariables,
+            sharesAccount: self.plan.sharesAccount)
     }
 
     private mutating func makeDirectories() throws(RunStepFailure) {

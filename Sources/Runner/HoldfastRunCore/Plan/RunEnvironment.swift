@@ -16,15 +16,12 @@ package struct RunEnvironment: Sendable {
         }
     }
 
-    /// The length below which a value is not masked, because it would match ordinary text.
-    private static let shortestSecretBytes = 4
-
     private static let rootEntries = [
         "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root",
         "USER=root", "LOGNAME=root", "SHELL=/bin/sh", "LANG=" + JobVariable.defaultLocale,
     ]
 
-    private let launchEntries: [String]
+    private var launchEntries: [String]
     private let defaultCount: Int
     package var files: [File] = []
     /// The variables that the files no longer have, whose values the job may still print.
@@ -135,48 +132,47 @@ package struct RunEnvironment: Sendable {
 
     /// Converts a line of the job's output to a text that may leave the host.
     ///
-    /// The values of environment files become `***`, and control characters become spaces.
+    /// The values of `env` and of environment files become `***`, and control characters become spaces.
     ///
     /// - Parameters:
     ///   - line: The line, of a few kilobytes at most.
     ///   - isCut: Whether the end of the line is missing, so that it may end inside a value.
     /// - Returns: A text of at most `Limits.runMessageBytes`, or `nil` if it would be empty.
     package func masked(_ line: [UInt8], isCut: Bool = false) -> String? {
-        var isSecret = [Bool](repeating: false, count: line.count)
-        for variable in self.files.flatMap(\.contents.variables) + self.earlierVariables {
-            for part in variable.value.fields(separatedBy: "\n") {
-                Self.mark(Self.trimmed(Array(part.utf8)), in: line, isCut: isCut, &isSecret)
-            }
-        }
-        var bytes: [UInt8] = []
-        for (index, byte) in line.enumerated() {
-            if !isSecret[index] {
-                bytes.append(byte < 0x20 || byte == 0x7F ? 0x20 : byte)
-            } else if index == 0 || !isSecret[index - 1] {
-                bytes += "***".utf8
-            }
-        }
-        bytes = Self.trimmed(bytes)
+        let bytes = SecretMask.trimmed(
+            self.mask.apply(to: line, isCut: isCut).map { $0 < 0x20 || $0 == 0x7F ? 0x20 : $0 })
         return bytes.isEmpty ? nil : RunDetails.truncated(String(decoding: bytes, as: UTF8.self))
     }
 
-    private static func mark(
-        _ secret: [UInt8], in line: [UInt8], isCut: Bool, _ isSecret: inout [Bool]
-    ) {
-        guard secret.count >= Self.shortestSecretBytes else { return }
-        for start in line.indices where line[start] == secret[0] {
-            let count = min(secret.count, line.count - start)
-            guard count == secret.count || isCut,
-                (0..<count).allSatisfy({ line[start + $0] == secret[$0] })
-            else { continue }
-            for index in start..<start + count { isSecret[index] = true }
+    private var mask: SecretMask {
+        let own = self.launchEntries.dropFirst(self.defaultCount).filter {
+            !JobVariable.isSetByAgent($0)
         }
+        .map {
+            String(decoding: $0.utf8.drop { $0 != UInt8(ascii: "=") }.dropFirst(), as: UTF8.self)
+        }
+        return SecretMask(
+            own + (self.files.flatMap(\.contents.variables) + self.earlierVariables).map(\.value))
     }
 
-    private static func trimmed(_ bytes: [UInt8]) -> [UInt8] {
-        guard let first = bytes.firstIndex(where: { $0 > 0x20 }),
-            let last = bytes.lastIndex(where: { $0 > 0x20 })
-        else { return [] }
-        return Array(bytes[first...last])
+    /// Moves the output of failed runs into the text of an alert, masked with the files that have been read.
+    ///
+    /// - Returns: The new text, or `nil` if there is no such output.
+    package mutating func completeAlertText() -> String? {
+        let (textPrefix, outputPrefix) = (
+            JobVariable.alertText + "=", JobVariable.alertOutput + "="
+        )
+        guard let output = self.launchEntries.compactMap({ $0.suffix(after: outputPrefix) }).last,
+            let index = self.launchEntries.lastIndex(where: { $0.suffix(after: textPrefix) != nil })
+        else { return nil }
+        let mask = self.mask
+        // The headings are not indented, and name the jobs.
+        for line in output.fields(separatedBy: "\n", keepingEmpty: true) {
+            self.launchEntries[index] +=
+                (line.utf8.first == 0x20 ? mask.apply(to: line) : line) + "\n"
+        }
+        let text = self.launchEntries[index].suffix(after: textPrefix)
+        self.launchEntries.removeAll { $0.suffix(after: outputPrefix) != nil }
+        return text
     }
 }

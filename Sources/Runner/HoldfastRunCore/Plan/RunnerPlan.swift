@@ -63,6 +63,8 @@ package struct RunnerPlan: Hashable, Sendable {
     package var needsNetworkState = false
     /// Whether an unclear line of an `env_file` fails the launch.
     package var refusesUnclearVariables = false
+    /// Whether other jobs have the same account, so that it may get no variables that it could not read itself.
+    package var sharesAccount = false
 
     /// Creates the plan of a service without a listener.
     ///
@@ -108,9 +110,11 @@ extension RunnerPlan {
             1, .bool, default: false, get: { $0.needsNetworkState },
             set: { $0.needsNetworkState = $1 }),
         .init(
-            UnknownFields.firstIgnorableNumber, .bool, default: false,
+            128, .bool, default: false,
             get: { $0.refusesUnclearVariables },
             set: { $0.refusesUnclearVariables = $1 }),
+        .init(
+            129, .bool, default: false, get: { $0.sharesAccount }, set: { $0.sharesAccount = $1 }),
     ]
 
     package var bytes: [UInt8] {
