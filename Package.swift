@@ -147,7 +147,10 @@ let package = Package(
         module("Consensus/HoldfastStoreSettings", ["HoldfastAddresses"]),
         module(
             "Consensus/HoldfastPostgreSQL",
-            ["HoldfastEngine", "HoldfastStoreSettings", "HoldfastSystem", system]),
+            [
+                "HoldfastAddresses", "HoldfastEngine", "HoldfastStoreSettings", "HoldfastSystem",
+                system,
+            ]),
         module("Common/HoldfastHandshake", ["HoldfastLinux", nioCore, nioPosix, nioTLS]),
         module(
             "Consensus/HoldfastEtcd",

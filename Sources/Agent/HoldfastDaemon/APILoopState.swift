@@ -277,7 +277,8 @@ extension APIAuthorizationPolicy {
     init(_ access: HostConfiguration.AccessControl) {
         let name = access.group ?? HostConfiguration.AccessControl.defaultGroup
         self.init(
-            agentUserID: getuid(), adminGroupID: UserAccount.groupID(of: name),
+            agentUserID: getuid(),
+            adminGroupID: access.isGroupSuspended ? nil : UserAccount.groupID(of: name),
             operatorGroupID: access.operators.flatMap(UserAccount.groupID), others: access.others)
         (self.lockNames, self.quota) = (access.locks, access.quota)
         // No client has the highest ID. The grant of an unknown account still protects its names.

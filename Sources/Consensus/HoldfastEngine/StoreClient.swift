@@ -22,8 +22,15 @@ package protocol StoreClient: AnyObject {
     /// It is `localhost` for a Unix socket. The result is `nil` if the store is replicated, or does not tell.
     func soleServer() -> String?
 
+    /// Returns why no cluster may be created with these settings, without contacting the store.
+    func objectionToNewCluster() -> StoreError?
+
     /// Returns the bytes that the store uses and may use, or `nil` if it does not tell.
     func space() -> (used: Int, quota: Int)?
+}
+
+extension StoreClient {
+    package func objectionToNewCluster() -> StoreError? { nil }
 }
 
 /// A failure of an external store, or a setting that endangers it.

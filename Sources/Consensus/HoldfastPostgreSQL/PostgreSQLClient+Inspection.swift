@@ -22,6 +22,16 @@ extension PostgreSQLClient {
         return found[1].isEmpty || unrouted.contains(where: found[1].hasPrefix) ? host : found[1]
     }
 
+    package func objectionToNewCluster() -> StoreError? {
+        (try? self.servers())?.undecidedServer.map { name in
+            StoreError(
+                "the certificate of \(name) would not be checked, so others could pose as the server, and thereby administer the cluster",
+                advice:
+                    "add 'sslmode=verify-full' to 'engine.postgresql.url', or 'sslmode=prefer' if you trust the network"
+            )
+        }
+    }
+
     package func inspect(cluster: String?) -> [StoreFinding] {
         let servers: PrimaryLocator
         do {

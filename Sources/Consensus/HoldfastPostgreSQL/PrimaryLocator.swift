@@ -1,5 +1,6 @@
 import Dispatch
 import Glibc
+import HoldfastAddresses
 import HoldfastEngine
 import HoldfastStoreSettings
 import HoldfastSystem
@@ -89,6 +90,15 @@ final class PrimaryLocator: Sendable {
     var unverifiedServer: String? {
         self.servers.first {
             $0.socketDirectory == nil && $0.options["sslmode"]?.hasPrefix("verify-") != true
+        }?.name
+    }
+
+    /// The first server on another machine for which the URI does not say whether to verify it, if any.
+    var undecidedServer: String? {
+        self.servers.first { server in
+            let host = server.options["hostaddr"] ?? server.options["host"] ?? ""
+            let isLoopback = IPLiteral(host)?.isLoopback ?? (host.lowercased() == "localhost")
+            return server.socketDirectory == nil && server.options["sslmode"] == nil && !isLoopback
         }?.name
     }
 

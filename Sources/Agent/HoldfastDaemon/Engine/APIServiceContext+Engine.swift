@@ -13,14 +13,16 @@ extension APIServiceContext {
     func inspectStore(cluster: String?, _ completion: @escaping ([StoreFinding]) -> Void) {
         guard let store = self.hostInfo.store else { return completion([]) }
         let loop = self.node.loop
-        store.inspect(cluster: cluster, on: loop).assumeIsolated().whenSuccess { findings in
-            // The status of a member already has the next warning.
-            guard self.node.cache.configuration == nil, case .passed? = findings.first else {
-                return completion(findings)
+        store.inspect(cluster: cluster, isNew: self.node.cache.configuration == nil, on: loop)
+            .assumeIsolated().whenSuccess { findings in
+                // The status of a member already has the next warning.
+                guard self.node.cache.configuration == nil, case .passed? = findings.first else {
+                    return completion(findings)
+                }
+                store.checkPlacement(host: self.hostInfo.host, members: [], on: loop)
+                    .assumeIsolated()
+                    .whenSuccess { completion(findings + ($0.map { [.warning($0)] } ?? [])) }
             }
-            store.checkPlacement(host: self.hostInfo.host, members: [], on: loop).assumeIsolated()
-                .whenSuccess { completion(findings + ($0.map { [.warning($0)] } ?? [])) }
-        }
     }
 
     /// Checks the store before a cluster is created in it, and returns the warnings, if any.

@@ -86,9 +86,14 @@ final class StoreDriver: Sendable {
     }
 
     /// Checks the store (V8).
-    func inspect(cluster: String?, on loop: any EventLoop) -> EventLoopFuture<[StoreFinding]> {
+    func inspect(cluster: String?, isNew: Bool, on loop: any EventLoop) -> EventLoopFuture<
+        [StoreFinding]
+    > {
         let promise = loop.makePromise(of: [StoreFinding].self)
-        self.requests.run { promise.succeed($0.inspect(cluster: cluster)) }
+        self.requests.run { client in
+            let objection = isNew ? client.objectionToNewCluster() : nil
+            promise.succeed(objection.map { [.failure($0)] } ?? client.inspect(cluster: cluster))
+        }
         return promise.futureResult
     }
 

@@ -25,7 +25,12 @@ struct InvitationControllerClient {
     private let context: APIServiceContext
     private var node: APILoopNodeClient { self.context.node }
 
-    init(context: APIServiceContext) { self.context = context }
+    private let sharedScan: SharedCatchUp
+
+    init(context: APIServiceContext) {
+        self.context = context
+        self.sharedScan = SharedCatchUp(on: .all(in: .invitations), context.node)
+    }
 
     /// Stores an invitation.
     ///
@@ -65,6 +70,28 @@ struct InvitationControllerClient {
 
     func find(_ number: UInt64, _ completion: @escaping (LookupResult) -> Void) {
         guard let entry = EntryID(invitation: number) else { return completion(.notFound) }
+        self.node.refresh {
+            // Anyone can make up a number, and each read of an external store is a commit (V2).
+            let (cache, host) = (self.node.cache, self.context.hostInfo.host)
+            guard let configuration = cache.configuration, configuration.engine != .builtin,
+                cache.entries[entry] == nil
+            else { return self.read(entry, completion) }
+            if configuration.voter(host) != nil, cache.isComplete,
+                cache.health.status.quorum.isAvailable
+            {
+                return completion(.notFound)
+            }
+            self.sharedScan.run { hasQuorum in
+                guard hasQuorum else {
+                    return completion(.failed(self.context.failure("cannot join", .noQuorum)))
+                }
+                self.node.cache.entries[entry] == nil
+                    ? completion(.notFound) : self.read(entry, completion)
+            }
+        }
+    }
+
+    private func read(_ entry: EntryID, _ completion: @escaping (LookupResult) -> Void) {
         self.node.request(.readEntry(entry, within: nil)) { response in
             guard case .entry(let found, _) = response else {
                 return completion(.failed(self.context.failure("cannot join", response)))

@@ -40,8 +40,9 @@ struct AgentConfiguration: Sendable {
         var previous = saved == (try? bytes.get()) ? nil : saved.flatMap { try? parse($0) }
         // If the data has moved, the copy would start an empty host in its former place.
         if previous?.hasStore == false { previous = nil }
-        if let startFailure, let previous {
-            return Self(file: file, lastGood: lastGood, settings: previous, rejection: startFailure)
+        let fallback = previous?.withAccess(ofUnusable: try? bytes.get(), file: file)
+        if let startFailure, let fallback {
+            return Self(file: file, lastGood: lastGood, settings: fallback, rejection: startFailure)
         }
         do {
             let settings = try parse(bytes.get())
@@ -53,10 +54,10 @@ struct AgentConfiguration: Sendable {
                 file: file, lastGood: lastGood, settings: settings, previous: previous,
                 bytes: try bytes.get())
         } catch {
-            guard let previous else { throw error }
+            guard let fallback else { throw error }
             report(error)
             return Self(
-                file: file, lastGood: lastGood, settings: previous,
+                file: file, lastGood: lastGood, settings: fallback,
                 rejection: ConfigurationFile.describe(error))
         }
     }

@@ -64,6 +64,39 @@ struct HostConfigurationParser {
         return count > 0 ? true : nil
     }
 
+    /// Returns `access` and `api` of a file that may have errors elsewhere, each only if it is certainly as meant.
+    static func accessRules(in bytes: [UInt8], file: String) -> (
+        access: HostConfiguration.AccessControl?, api: HostConfiguration.RemoteAPI?
+    ) {
+        var diagnostics = DiagnosticCollector(file: file)
+        guard let root = YAMLParser.parse(bytes, suggestedFirstLine: "", &diagnostics),
+            case .mapping(let pairs) = root.content
+        else { return (nil, nil) }
+        let table = YAMLFieldTable(root, of: "", known: Self.fields, &diagnostics)
+        let parser = Self(
+            root: root, table: table, baseDirectory: Self.directory(of: file), machineName: nil)
+        func section<Value>(_ name: String, _ parse: (inout DiagnosticCollector) -> Value?)
+            -> Value?
+        {
+            var own = DiagnosticCollector(file: file)
+            let value = parse(&own)
+            return own.count == 0 && pairs.count { $0.name == name } <= 1 ? value : nil
+        }
+        // A field that has lost its indentation is missing from the section.
+        let isMisplaced = pairs.contains {
+            HostConfiguration.AccessControl.fields.contains($0.name) && $0.name != "http"
+        }
+        return (
+            isMisplaced
+                ? nil : section("access") { $0.parseAccess(table["access"] ?? .mapping([])) },
+            section("api") { parser.api(&$0) }
+        )
+    }
+
+    private static func directory(of file: String) -> String {
+        file.lastIndex(of: "/").map { String(file[...$0]) } ?? ""
+    }
+
     /// Parses the contents of a host configuration file.
     ///
     /// - Returns: The configuration, or `nil` if an error prevented building it. The caller must
@@ -83,8 +116,7 @@ struct HostConfigurationParser {
         let table = YAMLFieldTable(
             root, of: "the host configuration", known: Self.fields, rejected: Self.rejectedFields,
             &diagnostics)
-        let baseDirectory =
-            diagnostics.file.lastIndex(of: "/").map { String(diagnostics.file[...$0]) } ?? ""
+        let baseDirectory = Self.directory(of: diagnostics.file)
         return Self(
             root: root, table: table, baseDirectory: baseDirectory, machineName: machineName
         )

@@ -89,6 +89,7 @@ struct InviteCommand: ParsableCommand {
             let document = try self.connection.client().send(.revokeInvitations)
             return self.json ? try Output.json(document) : Output.line(document.summary)
         }
+        try Output.makePrivate()
         guard !self.new else {
             var random = SystemRandomNumberGenerator()
             return Output.line(Invitation(using: &random).text)
