@@ -9,7 +9,8 @@ internal import SystemPackage
 /// On a file system without `O_TMPFILE`, the data goes to `PATH.RANDOM.part`. Its writer locks it, so that
 /// the next one can tell whether it was left behind.
 final class AtomicFileWriter: Sendable {
-    private let path: String
+    /// The file itself, if the given path is a symbolic link.
+    let path: String
     private let temporaryPath: String
     private let usesNamedTemporary: Bool
     private let descriptor: FileDescriptor
@@ -18,6 +19,7 @@ final class AtomicFileWriter: Sendable {
     private static let unnamed = FileDescriptor.OpenOptions(rawValue: 0o20000000 | O_DIRECTORY)
 
     init(_ path: String) throws(CommandFailure) {
+        let path = try Self.target(of: path)
         var info = stat()
         if stat(path, &info) == 0, info.st_mode & S_IFMT != S_IFREG {
             throw CommandFailure(
@@ -37,6 +39,23 @@ final class AtomicFileWriter: Sendable {
         }
         flock(self.descriptor.rawValue, LOCK_EX | LOCK_NB)
         self.removeLeftovers()
+    }
+
+    /// Follows symbolic links, of which the last may lead to no file yet.
+    private static func target(of path: String) throws(CommandFailure) -> String {
+        // The kernel refuses a loop, and another user's link in a directory such as /tmp.
+        var info = stat()
+        guard stat(path, &info) == 0 || errno == ENOENT else {
+            throw .system(
+                "cannot create \(path)", next: "use a directory that you can write to",
+                exitStatus: .cannotCreate)
+        }
+        var buffer = [UInt8](repeating: 0, count: Int(PATH_MAX))
+        let count = readlink(path, &buffer, buffer.count)
+        guard count > 0 else { return path }
+        let link = String(decoding: buffer.prefix(count), as: UTF8.self)
+        return try Self.target(
+            of: link.hasPrefix("/") ? link : Self.parentDirectory(of: path) + "/" + link)
     }
 
     private static func create(

@@ -36,8 +36,9 @@ struct BackupCommand: ParsableCommand {
 
     @Argument(
         help: """
-            The output file, or '-' for standard output. An existing file is replaced only \
-            when the backup is complete. Another cluster's backup is kept under a new name.
+            The output file, or '-' for standard output. An earlier backup is replaced only \
+            when the new one is complete. Another cluster's backup is kept under a new name, and any \
+            other file is refused.
             """,
         completion: .file())
     var file: String
@@ -52,11 +53,13 @@ struct BackupCommand: ParsableCommand {
                     "cannot write a backup to a terminal; specify a file, or redirect "
                         + "the output")
             }
+            try Output.makePrivate()
             let backup = try client.run { try await $0.backup { Output.write($0) } }
             Output.error(Self.summary(backup, "standard output"))
             return Self.warn(of: (try? client.problems(checksJobs: true)) ?? [])
         }
         let file = try AtomicFileWriter(self.file)
+        _ = try self.existingBackup(at: file.path)
         let backup = try client.run { try await $0.backup { try file.write($0) } }
         let problems = Result { try client.problems(checksJobs: true) }
         // A cluster whose state is unknown replaces no file either.
@@ -68,7 +71,7 @@ struct BackupCommand: ParsableCommand {
                 why: problem.text, next: "see 'holdfast status', or specify a new file",
                 exitStatus: .cannotCreate)
         }
-        try file.commit { try self.keepBackup(unlessFrom: backup.clusterID) }
+        try file.commit { try self.keepBackup(at: file.path, unlessFrom: backup.clusterID) }
         Output.line(Self.summary(backup, TerminalSanitizer.shellQuote(self.file)))
         Self.warn(of: (try? problems.get()) ?? [])
     }
@@ -77,33 +80,56 @@ struct BackupCommand: ParsableCommand {
     ///
     /// Otherwise the nightly backup of a cluster that was rebuilt empty would destroy the only copy
     /// of the old data. A refusal would instead end the nightly backups after every restore.
-    private func keepBackup(unlessFrom cluster: ClusterID?) throws(CommandFailure) {
-        let kept = "\(self.file).old-\(String(UInt32.random(in: 1 << 28 ... .max), radix: 16))"
-        do throws(Errno) {
-            let start = try FileDescriptor.withFile(self.file, .readOnly, .nonBlocking) {
-                try $0.read(upTo: BackupInput.chunkBytes, at: 0)
-            }
-            var reader = BackupReader()
-            do throws(BackupReadError) {
-                _ = try reader.append(start)
-                try reader.finish()
-            } catch {
-                // A damaged backup, or one of another format, may still be the only copy.
-                guard error.cause != .notABackup else { return }
-            }
-            guard reader.header?.cluster != cluster else { return }
-            try Errno.check(rename(self.file, kept))
+    private func keepBackup(at path: String, unlessFrom cluster: ClusterID?) throws(CommandFailure)
+    {
+        guard let old = try self.existingBackup(at: path), old.header?.cluster != cluster else {
+            return
+        }
+        let kept = "\(path).old-\(String(UInt32.random(in: 1 << 28 ... .max), radix: 16))"
+        do {
+            try Errno.check(rename(path, kept))
         } catch {
-            guard error != .noSuchFileOrDirectory else { return }
-            throw .system(
-                "cannot read or rename \(self.file), which may be the backup of another cluster",
-                cause: error, next: "move that file elsewhere, or specify a new one",
-                exitStatus: .cannotCreate)
+            throw self.failure(because: error)
         }
         Output.error(
             TerminalSanitizer.sanitize(
                 "warning: \(self.file) may be from an earlier or different cluster, so it is kept "
                     + "as \(kept)"))
+    }
+
+    /// Reads the start of the existing backup, or returns `nil` if the file is missing or empty.
+    ///
+    /// - Throws: `CommandFailure` if the file is no backup, or cannot be read.
+    private func existingBackup(at path: String) throws(CommandFailure) -> BackupReader? {
+        let start: [UInt8]
+        do {
+            start = try FileDescriptor.withFile(path, .readOnly, .nonBlocking) {
+                try $0.read(upTo: BackupInput.chunkBytes, at: 0)
+            }
+        } catch {
+            guard error != .noSuchFileOrDirectory else { return nil }
+            throw self.failure(because: error)
+        }
+        guard !start.isEmpty else { return nil }
+        var reader = BackupReader()
+        do throws(BackupReadError) {
+            _ = try reader.append(start)
+            try reader.finish()
+        } catch {
+            // A damaged backup, or one of another format, may still be the only copy.
+            guard error.cause == .notABackup else { return reader }
+            throw CommandFailure(
+                summary: "will not replace \(self.file)", why: "it is not a backup",
+                next: "specify another file; nothing was changed", exitStatus: .cannotCreate)
+        }
+        return reader
+    }
+
+    private func failure(because error: Errno) -> CommandFailure {
+        .system(
+            "cannot read or rename \(self.file), which may be the backup of another cluster",
+            cause: error, next: "move that file elsewhere, or specify a new one",
+            exitStatus: .cannotCreate)
     }
 
     private static func mayBeOutdated(_ problem: ClusterProblemDocument) -> Bool {

@@ -22,7 +22,7 @@ struct EachJobLog: Sendable {
     /// The hash of each line that has succeeded in an earlier invocation, by line number.
     private var succeeded: [Int: Int] = [:]
 
-    /// Opens and locks the log, and empties it unless `resumes` is set.
+    /// Opens and locks the log, which may have rows only if `resumes` is set.
     init(_ path: String, resumes: Bool) throws {
         self.path = path
         do throws(Errno) {
@@ -49,6 +49,12 @@ struct EachJobLog: Sendable {
                 header.count > (Self.columns + ReservedKeyPrefixes.each).count,
                 header.utf8.count < size
             else { throw self.failure("it is not a job log", "pass another file to --joblog") }
+            guard resumes || size == header.utf8.count + 1 else {
+                throw self.failure(
+                    "it has the results of an earlier invocation",
+                    "add --resume to skip the lines that have succeeded, or remove the file to run all again"
+                )
+            }
             let prefix = String(header.dropFirst(Self.columns.count))
             if resumes || prefix.hasPrefix(own) {
                 (self.prefix, self.isReused) = (prefix, true)
