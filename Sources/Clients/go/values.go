@@ -102,8 +102,20 @@ func (c *Client) write(ctx context.Context, method, bucket, key string, query ur
 }
 
 // List returns the sorted keys that have prefix. This host may not know the latest writes.
+// It fails with ErrUnavailable without a quorum.
 func (c *Client) List(ctx context.Context, bucket, prefix string) (keys []string, err error) {
-	for query := withPrefix(prefix); ; {
+	return c.list(ctx, bucket, withPrefix(prefix))
+}
+
+// ListStale is like List, but also returns what a host without a quorum knows.
+func (c *Client) ListStale(ctx context.Context, bucket, prefix string) (keys []string, err error) {
+	query := withPrefix(prefix)
+	query.Set("stale", "true")
+	return c.list(ctx, bucket, query)
+}
+
+func (c *Client) list(ctx context.Context, bucket string, query url.Values) (keys []string, err error) {
+	for {
 		var page struct {
 			Entries []struct{ Key string }
 			Next    string

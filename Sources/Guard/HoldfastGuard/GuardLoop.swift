@@ -103,6 +103,8 @@ final class GuardLoop {
     /// Whether `reapOrphans` reached its limit and must continue in the next iteration.
     var hasUnreapedOrphans = false
     var shouldExit = false
+    /// The end of the shutdown that the service manager knows of.
+    private var announcedDeadline: ClockReading?
     /// When the survivors of lock holders were last checked, or `nil` if no lock holder needs the
     /// check.
     var survivorsCheckedAt: ClockReading?
@@ -201,6 +203,7 @@ final class GuardLoop {
             self.removeTemporaryFilesIfDue()
             self.checkSurvivorsIfDue()
             self.reportUntaggedKill()
+            self.extendShutdown()
         }
         self.flushConnection()
         if let receiver = self.connection?.receiver, self.helpers.remove(receiver.processID) != nil
@@ -214,6 +217,18 @@ final class GuardLoop {
         self.guardedProcesses.killAndWriteReceipt(within: .zero)
         self.strategy.tearDown()
         self.leaveDescriptorsToHelper(connection: self.connection?.socket)
+    }
+
+    /// Asks the service manager to wait for the grace of each run that is stopping, and a minute more.
+    ///
+    /// If its socket is full, the next turn of the loop asks again.
+    private func extendShutdown() {
+        guard let deadline = self.machine.shutdownDeadline, deadline != self.announcedDeadline
+        else { return }
+        let seconds = max(0, deadline.holderElapsed(since: Clocks.read()).components.seconds) + 60
+        if SystemdNotify.notify("EXTEND_TIMEOUT_USEC=\(seconds)000000", waits: false) {
+            self.announcedDeadline = deadline
+        }
     }
 
     /// Checks whether the virtual machine was paused or cloned (S8).

@@ -227,8 +227,7 @@ struct SupervisionFieldTests {
         arguments: [
             ("env: {PGPASSWORD: x}", "'env_file'"),
             ("env: {DB_PASSWORD_FILE: /a, TOKEN_COUNT: 1}", nil),
-            ("stop: {grace: 6m}", "TimeoutStopSec"),
-            ("stop: {grace: 5m}", nil),
+            ("stop: {grace: 6m}", nil),
             ("reload: [kill, -HUP, $MAINPID]", "is not expanded"),
             ("reload: kill -HUP $MAINPID", nil),
             ("pre_start: source /a", "as in bash"),

@@ -164,10 +164,12 @@ struct GuardAttachmentTests {
     @Test("G28: A shutdown warns a holder before it sends the stop signal")
     func shutdownWarns() {
         var simulated = Self.guardWithHolder(.processOnly)
+        #expect(simulated.machine.shutdownDeadline == nil)
         simulated.receive(.terminated)
         #expect(simulated.popReports().contains(.attachment(.warned(Self.nonce, .guardShutdown))))
         #expect(simulated.children[0]?.signalCount == 0)
         simulated.advance(by: .milliseconds(1100))
+        #expect(simulated.machine.shutdownDeadline != nil)
         #expect(simulated.children[0]?.signalCount == 1)
         simulated.request(.attachment(.abandonWork(Self.nonce)))
         simulated.request(.attachment(.detach(Self.nonce, kills: false)))

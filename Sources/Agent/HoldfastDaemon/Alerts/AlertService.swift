@@ -22,7 +22,7 @@ final class AlertService {
 
     /// Registers the handlers for alerts and silences.
     func register(with router: Router) {
-        router.handle(.listAlerts) { request in
+        self.context.handleListing(.listAlerts, "cannot list the alerts", on: router) { request in
             self.context.requireCompleteCache(
                 "cannot list the alerts", reading: .allKeys, .all(in: .alerts), .all(in: .silences),
                 .all(in: .hostProblems), onFailure: { request.fail($0) }

@@ -6,8 +6,10 @@ import HoldfastServer
 extension EntryService {
     /// Registers the handlers for the key-value store.
     func register(with router: Router, _ admission: WriteAdmission) {
-        router.handle(.listBuckets) { self.buckets($0.reply) }
-        router.handle(.listEntries) { request in
+        self.context.handleListing(.listBuckets, "cannot list the buckets", on: router) {
+            self.buckets($0.reply)
+        }
+        self.context.handleListing(.listEntries, "cannot list the values", on: router) { request in
             request.paginate { range, reply in
                 self.list(in: request[.bucket], range) { page in
                     guard case .success(var list) = page else { return reply(page) }

@@ -57,7 +57,8 @@ extension JobService {
     }
 
     private func registerReads(with router: Router) {
-        router.handle(.listKeys) { request in
+        self.context.handleListing(.listKeys, "cannot list the jobs and locks", on: router) {
+            request in
             request.withRedactionPolicy { redaction in
                 request.paginate { range, reply in
                     self.list(

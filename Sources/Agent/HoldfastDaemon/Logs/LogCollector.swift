@@ -44,8 +44,8 @@ package final class LogCollector: Sendable {
         var writers: [ByteEqualString: RotatingLogWriter] = [:]
         /// The number of open pipes of each run.
         var pipes: [RunID: Int] = [:]
-        /// The size of the output of each key that was lost, and that its log does not mention yet.
-        var gaps: [ByteEqualString: Int] = [:]
+        /// The output of each key that was lost, and that its log does not mention yet.
+        var gaps: [ByteEqualString: RunOutputSize] = [:]
         var readers: [ByteEqualString: [UInt64: Reader]] = [:]
         var lostBytes = 0
         /// The amount of output from the newest run of each key.
@@ -183,12 +183,15 @@ package final class LogCollector: Sendable {
     /// Must be called on the log loop.
     private func markGap(of name: RunID, adding count: Int) {
         let key = ByteEqualString(name.key)
-        let total = count + (self.state.value.gaps.removeValue(forKey: key) ?? 0)
-        guard total > 0, let file = self.state.value.writers[key] else { return }
+        let earlier = self.state.value.gaps.removeValue(forKey: key)
+        let gap = RunOutputSize(
+            token: earlier?.token ?? name.token, byteCount: count + (earlier?.byteCount ?? 0))
+        guard gap.byteCount > 0, let file = self.state.value.writers[key] else { return }
         let before = file.writtenBytes
-        let notice = "[holdfast: \(total) bytes dropped: the log file could not be written]\n"
-        if !file.append(notice: notice, of: name.token, at: WallClock.read()) {
-            self.state.value.gaps[key] = total
+        let notice =
+            "[holdfast: \(gap.byteCount) bytes dropped: the log file could not be written]\n"
+        if !file.append(notice: notice, of: gap.token, at: WallClock.read()) {
+            self.state.value.gaps[key] = gap
         }
         guard file.writtenBytes > before else { return }
         self.state.value.latestRuns[key]?.byteCount += file.writtenBytes - before
@@ -249,7 +252,9 @@ package final class LogCollector: Sendable {
                 metadata: ["key": "\(name.key)", "errno": "\(errno)"])
         }
         self.state.value.lostBytes += lost
-        if lost > 0 { self.state.value.gaps[key, default: 0] += lost }
+        if lost > 0 {
+            self.state.value.gaps[key, default: RunOutputSize(token: name.token)].byteCount += lost
+        }
         for (id, reader) in self.state.value.readers[key] ?? [:] {
             if lost > 0 { self.deliverUnwritten(buffer, lost, of: name.token, to: reader) }
             self.serve(key, id)
@@ -289,6 +294,7 @@ package final class LogCollector: Sendable {
         let exact = ByteEqualString(key.text)
         self.loop.execute {
             let file = self.writer(of: key.text)
+            self.markGap(of: RunID(key: key.text, token: 0), adding: 0)
             let (lines, bytes) =
                 switch start {
                 case .lines(let lines): (lines, Int.max)
@@ -297,8 +303,12 @@ package final class LogCollector: Sendable {
             let log = LogReader(
                 file.files, filter, lines: lines, bytes: bytes, written: file.writtenBytes,
                 follows: follow || filter.followsUntilExit)
-            self.state.value.readers[exact, default: [:]][id] = Reader(
-                log, windowBytes: windowBytes, deliver: deliver)
+            let reader = Reader(log, windowBytes: windowBytes, deliver: deliver)
+            // The disk may still have no room for the mark.
+            if let gap = self.state.value.gaps[exact], gap.token <= filter.runs.upperBound {
+                reader.missedBytes = gap.byteCount
+            }
+            self.state.value.readers[exact, default: [:]][id] = reader
             self.serve(exact, id)
         }
         return LogReadHandle(
@@ -337,21 +347,19 @@ package final class LogCollector: Sendable {
             reader.windowBytes -= chunk.bytes.count
             reader.deliver(chunk)
         case .inProgress: break
-        case .caughtUp:
-            guard reader.missedBytes > 0 else {
-                reader.isReading = false
-                let last = RunID(key: key.text, token: reader.log.filter.runs.upperBound)
-                guard reader.log.filter.followsUntilExit, self.state.value.pipes[last] == nil
-                else {
-                    return
-                }
-                fallthrough
-            }
+        case .caughtUp where reader.missedBytes > 0, .finished where reader.missedBytes > 0:
             let notice = reader.log.skipNotice(
                 reader.missedBytes, "the log file could not be written")
             reader.missedBytes = 0
             reader.windowBytes -= notice.bytes.count
             reader.deliver(notice)
+        case .caughtUp:
+            reader.isReading = false
+            let last = RunID(key: key.text, token: reader.log.filter.runs.upperBound)
+            guard reader.log.filter.followsUntilExit, self.state.value.pipes[last] == nil else {
+                return
+            }
+            fallthrough
         case .finished:
             reader.deliver(LogChunk([]))
             return self.removeReader(key, id)

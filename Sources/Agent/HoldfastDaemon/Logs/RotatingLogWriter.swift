@@ -127,6 +127,9 @@ final class RotatingLogWriter {
                 written = try descriptor.write(remaining)
                 guard written > 0 else { throw Errno.noSpace }
             } catch {
+                if remaining.count < bytes.count {
+                    self.isAtLineStart = bytes[bytes.count - remaining.count - 1] == 0x0A
+                }
                 self.lostBytes += remaining.count
                 self.statistics?.recordLoss(
                     of: remaining.count, cause: (error as? Errno ?? .ioError).fragment)

@@ -6,8 +6,10 @@ import HoldfastServer
 extension QueueService {
     /// Registers the handlers for queues and their tasks.
     func register(with router: Router, _ admission: WriteAdmission, policy: HostJobLaunchPolicy) {
-        router.handle(.listQueues) { self.queues($0.reply) }
-        router.handle(.listTasks) { request in
+        self.context.handleListing(.listQueues, "cannot list the queues", on: router) {
+            self.queues($0.reply)
+        }
+        self.context.handleListing(.listTasks, "cannot list the tasks", on: router) { request in
             request.withTaskScope { scope in
                 let range = request.arguments.range
                 let scoped = KeyPageBounds(

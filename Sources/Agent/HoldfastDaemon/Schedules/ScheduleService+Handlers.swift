@@ -7,7 +7,9 @@ import HoldfastServer
 extension ScheduleService {
     /// Registers the handlers for scheduled jobs.
     func register(with router: Router, policy: HostJobLaunchPolicy) {
-        router.handle(.listTimers) { self.timers($0.reply) }
+        self.context.handleListing(.listTimers, "cannot list the schedules", on: router) {
+            self.timers($0.reply)
+        }
         router.handle(.auditSchedules) {
             $0.cancelOnDisconnect(self.audit(since: $0[.auditSince], $0.reply))
         }

@@ -6,7 +6,9 @@ import HoldfastServer
 extension IDSequenceService {
     /// Registers the handlers for number sequences.
     func register(with router: Router, _ admission: WriteAdmission) {
-        router.handle(.listSequences) { self.sequences(nil, $0.reply) }
+        self.context.handleListing(.listSequences, "cannot list the sequences", on: router) {
+            self.sequences(nil, $0.reply)
+        }
         router.handle(.getSequence) { self.sequences($0[.sequence], $0.reply) }
         router.handle(.createSequence) { request in
             let name = request[.sequence]

@@ -3,9 +3,6 @@ internal import HoldfastRecords
 internal import HoldfastShell
 
 extension JobsFile {
-    /// The time that `holdfast.service` allows for stopping all jobs (`TimeoutStopSec`).
-    package static let hostStopTimeout = Duration.seconds(300)
-
     /// The parts of variable names that suggest a secret.
     private static let secretWords: Set<Substring> = ["PASS", "SECRET", "TOKEN", "APIKEY"]
     /// The last parts of variable names that refer to a secret without containing it.
@@ -65,14 +62,6 @@ extension JobsFile {
                     .env,
                     "\(quoted(variable.name)) looks like a secret, and 'env' is stored "
                         + "unencrypted on every voter and in backups; move it to an 'env_file'")
-            }
-            if spec.stop.grace > Self.hostStopTimeout {
-                add(
-                    .stop,
-                    "'grace' is \(DurationFormat.format(spec.stop.grace)), but systemd kills all "
-                        + "jobs \(DurationFormat.format(Self.hostStopTimeout)) after it begins to "
-                        + "stop Holdfast; drain the host before a shutdown, or raise "
-                        + "TimeoutStopSec in holdfast.service")
             }
             for other in spec.dependencies where ambiguous.contains(other) {
                 add(

@@ -59,12 +59,14 @@ extension HoldfastClient {
     /// - Parameters:
     ///   - bucket: The bucket to list.
     ///   - prefix: The prefix that the listed keys must have.
+    ///   - stale: Whether to accept the list of a host that has no quorum.
     /// - Returns: The matching entries. The array is empty if the bucket does not exist.
-    /// - Throws: ``HoldfastError/Code/invalidRequest`` if an argument is invalid.
+    /// - Throws: ``HoldfastError/Code/invalidRequest`` if an argument is invalid;
+    ///   ``HoldfastError/Code/unavailable`` if there is no quorum.
     public func entries(
-        in bucket: String = Self.defaultBucket, prefix: String = ""
+        in bucket: String = Self.defaultBucket, prefix: String = "", stale: Bool = false
     ) async throws(HoldfastError) -> [EntrySummary] {
-        let request = EndpointRequest(.listEntries, bucket)
+        let request = EndpointRequest(.listEntries, bucket).with(.stale, stale)
             .with(.prefix, prefix.isEmpty ? nil : prefix)
         do {
             return try await self.call(request).entries.map(EntrySummary.init)
@@ -77,9 +79,9 @@ extension HoldfastClient {
 
     /// Lists the non-empty buckets from the local host's cache, sorted by name.
     ///
-    /// - Throws: ``HoldfastError/Code/unreachable`` if no agent is running.
-    public func buckets() async throws(HoldfastError) -> [Bucket] {
-        try await self.call(EndpointRequest(.listBuckets)).buckets.map {
+    /// - Throws: ``HoldfastError/Code/unavailable`` if there is no quorum, unless `stale` is set.
+    public func buckets(stale: Bool = false) async throws(HoldfastError) -> [Bucket] {
+        try await self.call(EndpointRequest(.listBuckets).with(.stale, stale)).buckets.map {
             Bucket(name: $0.bucket, entryCount: $0.entries)
         }
     }

@@ -56,9 +56,11 @@ extension HoldfastClient {
 
     /// Lists the jobs and locks in the local host's cache, sorted by key.
     ///
-    /// - Throws: ``HoldfastError/Code/unreachable`` if no agent is running.
-    public func keys() async throws(HoldfastError) -> [KeyDocument] {
-        try await self.call(EndpointRequest(.listKeys)).keys.filter { !$0.isClusterAlerts }
+    /// - Throws: ``HoldfastError/Code/unavailable`` if there is no quorum, unless `stale` is set.
+    public func keys(stale: Bool = false) async throws(HoldfastError) -> [KeyDocument] {
+        try await self.call(EndpointRequest(.listKeys).with(.stale, stale)).keys.filter {
+            !$0.isClusterAlerts
+        }
     }
 
     /// Lists the outcomes of a job's recent runs, oldest first.

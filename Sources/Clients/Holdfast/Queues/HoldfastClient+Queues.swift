@@ -4,9 +4,9 @@ public import HoldfastAPI
 extension HoldfastClient {
     /// Lists the queues and their task counts.
     ///
-    /// - Throws: ``HoldfastError/Code/unreachable`` if no agent is running.
-    public func queues() async throws(HoldfastError) -> QueueList {
-        try await self.call(EndpointRequest(.listQueues))
+    /// - Throws: ``HoldfastError/Code/unavailable`` if there is no quorum, unless `stale` is set.
+    public func queues(stale: Bool = false) async throws(HoldfastError) -> QueueList {
+        try await self.call(EndpointRequest(.listQueues).with(.stale, stale))
     }
 
     /// Returns the task counts and the state of a queue.
@@ -54,14 +54,15 @@ extension HoldfastClient {
     /// An empty `states` selects all states. To get the next page, pass the page's `next` as
     /// `after`. A page can be empty and still have a next page.
     ///
-    /// - Throws: ``HoldfastError/Code/notFound`` if the queue does not exist.
+    /// - Throws: ``HoldfastError/Code/notFound`` if the queue does not exist;
+    ///   ``HoldfastError/Code/unavailable`` if there is no quorum, unless `stale` is set.
     public func tasks(
         in queue: String, states: Set<TaskDocument.State> = [], after: String? = nil,
-        limit: Int = 1000
+        limit: Int = 1000, stale: Bool = false
     ) async throws(HoldfastError) -> TaskList {
         try await self.call(
             EndpointRequest(.listTasks, queue).with(.taskStates, states).with(.after, text: after)
-                .with(.limit, limit))
+                .with(.limit, limit).with(.stale, stale))
     }
 
     /// Adds a task to a queue, and returns after a quorum has stored it.

@@ -5,7 +5,7 @@ extension AnyEndpoint {
     package static let listAlerts = Endpoint(
         .get, "/v1/alerts", permission: .read,
         summary: "List unresolved alerts, silences and failing alert commands.",
-        response: .json(AlertList.self))
+        parameters: [.stale], response: .json(AlertList.self))
 
     package static let getSilence = Endpoint(
         .get, "/v1/keys/{key}/silence", permission: .read,

@@ -5,7 +5,7 @@ extension AnyParameter {
     package static let key: Parameter<Key> = keyPath("key", "The name of the job, lock or value.")
     package static let wait = waitTime(
         "wait", "Maximum time to wait for the result, up to one hour.")
-    package static let stale = flag("stale", "Read this host's cached copy.")
+    package static let stale = flag("stale", "Read this host's cached copy, even without a quorum.")
     package static let prefix = text("prefix", "Only keys with this prefix.")
     package static let after: Parameter<Key?> = identifier(
         "after", "Only keys after this one. Pass `next` from the previous page.",

@@ -14,7 +14,7 @@ extension AnyEndpoint {
 
     package static let listBuckets = Endpoint(
         .get, "/v1/kv", permission: .readSecrets, summary: "List buckets.",
-        response: .json(BucketList.self))
+        parameters: [.stale], response: .json(BucketList.self))
 
     package static let watchBucket = Endpoint(
         .get, "/v1/kv/{bucket}", selectedBy: .watch, permission: .readSecrets, grant: .readBucket,
@@ -25,7 +25,7 @@ extension AnyEndpoint {
     package static let listEntries = Endpoint(
         .get, "/v1/kv/{bucket}", permission: .readSecrets, grant: .readBucket,
         summary: "List the keys of a bucket, without their values.",
-        parameters: [.bucket, .prefix, .after, .limit], response: .pages(EntryList.self))
+        parameters: [.bucket, .prefix, .after, .limit, .stale], response: .pages(EntryList.self))
 
     package static let watchEntry = Endpoint(
         .get, "/v1/kv/{bucket}/{key}", selectedBy: .watch, permission: .readSecrets,

@@ -19,7 +19,9 @@ extension AnyEndpoint {
 
     package static let listKeys = Endpoint(
         .get, "/v1/keys", permission: .read, summary: "List jobs and locks, sorted by key.",
-        parameters: [.prefix, .after, .limit, .keyStates, .omitDefinitions, .onlyDependents],
+        parameters: [
+            .prefix, .after, .limit, .keyStates, .omitDefinitions, .onlyDependents, .stale,
+        ],
         response: .pages(KeyList.self))
 
     package static let getKey = Endpoint(

@@ -9,7 +9,7 @@ extension AnyEndpoint {
 
     package static let listQueues = Endpoint(
         .get, "/v1/queues", permission: .read, summary: "List queues and their task counts.",
-        response: .json(QueueList.self))
+        parameters: [.stale], response: .json(QueueList.self))
 
     package static let getQueue = Endpoint(
         .get, "/v1/queues/{queue}", permission: .read, grant: .queue,
@@ -32,7 +32,8 @@ extension AnyEndpoint {
     package static let listTasks = Endpoint(
         .get, "/v1/queues/{queue}/tasks", permission: .readSecrets, grant: .queue,
         summary: "List the tasks of a queue, one page at a time.",
-        parameters: [.queue, .prefix, .after, .limit, .taskStates], response: .pages(TaskList.self))
+        parameters: [.queue, .prefix, .after, .limit, .taskStates, .stale],
+        response: .pages(TaskList.self))
 
     package static let addTask = Endpoint(
         .post, "/v1/queues/{queue}/tasks", permission: .write, grant: .queue,

@@ -8,7 +8,7 @@ extension AnyEndpoint {
 
     package static let listTimers = Endpoint(
         .get, "/v1/timers", permission: .read, summary: "List scheduled jobs.",
-        response: .json(ScheduledJobList.self))
+        parameters: [.stale], response: .json(ScheduledJobList.self))
 
     package static let auditSchedules = Endpoint(
         .get, "/v1/audit", permission: .read,

@@ -9,7 +9,7 @@ extension AnyEndpoint {
 
     package static let listSequences = Endpoint(
         .get, "/v1/sequences", permission: .read, summary: "List sequences.",
-        response: .json(IDSequenceList.self))
+        parameters: [.stale], response: .json(IDSequenceList.self))
 
     package static let getSequence = Endpoint(
         .get, "/v1/sequences/{sequence}", permission: .read, grant: .sequence,

@@ -165,13 +165,22 @@ class Client:
             raise Conflict(f"cannot put '{bucket}/{key}': {outcome['refusal']}")
         return Entry(data, outcome["entry"]["token"])
 
-    def list(self, bucket: str, prefix: str = "") -> builtins.list[str]:
-        """Returns the sorted keys that have `prefix`. This host may not know the latest writes."""
+    def list(self, bucket: str, prefix: str = "", *, stale: bool = False) -> builtins.list[str]:
+        """Returns the sorted keys that have `prefix`. This host may not know the latest writes.
+
+        Raises `Unavailable` without a quorum, unless `stale` is set.
+        """
         keys: builtins.list[str] = []
         page: Document = {}
         with contextlib.suppress(NotFound):
             while not page or "next" in page:
-                request = target("kv", bucket, prefix=prefix or None, after=page.get("next"))
+                request = target(
+                    "kv",
+                    bucket,
+                    prefix=prefix or None,
+                    after=page.get("next"),
+                    stale="true" if stale else None,
+                )
                 page = self._call("GET", request)
                 keys += (entry["key"] for entry in page["entries"])
         return keys

@@ -46,10 +46,17 @@ struct AlertListCommand: ParsableCommand {
     @Flag(help: "Print the lists as JSON.")
     var json = false
 
+    @OptionGroup var stale: StaleOption
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
-        let list = try self.connection.client().send(.listAlerts)
+        let client = try self.connection.client()
+        try self.stale.print {
+            try self.report(client.send(EndpointRequest(.listAlerts).with(.stale, $0)))
+        }
+    }
+
+    private func report(_ list: AlertList) throws {
         if self.json { try Output.json(list) } else { Self.print(list) }
         guard let first = list.undelivered.first else { return }
         throw CommandFailure(

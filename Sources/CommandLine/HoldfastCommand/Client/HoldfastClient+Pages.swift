@@ -38,7 +38,7 @@ extension HoldfastClient {
     /// `nil`. A stored template that matches stands for its keys, unless `includesTemplateKeys` is set.
     func forEachPage(
         matching pattern: KeyPattern?, in states: Set<KeyDocument.State> = [],
-        withJobs: Bool = false, includesTemplateKeys: Bool = false,
+        withJobs: Bool = false, includesTemplateKeys: Bool = false, stale: Bool = false,
         _ body: ([KeyDocument]) throws -> Void
     ) throws {
         func isSelected(_ key: KeyDocument) -> Bool {
@@ -52,7 +52,7 @@ extension HoldfastClient {
         }
         try self.forEachPage(
             of: EndpointRequest(.listKeys).with(.keyStates, states)
-                .with(.omitDefinitions, !withJobs),
+                .with(.omitDefinitions, !withJobs).with(.stale, stale),
             prefix: pattern?.prefix ?? ""
         ) { keys in try body(keys.filter(isSelected)) }
     }

@@ -25,7 +25,7 @@ extension CompletionKind {
         .fromAgent { client, prefix in
             try client.send(
                 EndpointRequest(.listKeys).with(.prefix, prefix).with(.limit, Self.limit)
-                    .with(.omitDefinitions, true)
+                    .with(.omitDefinitions, true).with(.stale, true)
             ).keys.map(\.key) + others(client).filter { $0.hasPrefix(prefix) }
         }
     }
@@ -35,7 +35,7 @@ extension CompletionKind {
         .fromAgent { client, prefix in
             try client.send(
                 EndpointRequest(.listEntries, HoldfastClient.defaultBucket).with(.prefix, prefix)
-                    .with(.limit, Self.limit)
+                    .with(.limit, Self.limit).with(.stale, true)
             ).entries.map(\.key)
         }
     }

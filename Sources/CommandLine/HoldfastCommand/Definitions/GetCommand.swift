@@ -15,8 +15,8 @@ struct GetCommand: ParsableCommand {
         commandName: "get",
         abstract: "Print job definitions as a jobs file or as JSON.",
         discussion: """
-            Each definition is read from a quorum. Without arguments, the list of jobs comes from \
-            the queried host and can be out of date.
+            Each definition is read from a quorum. Without one, the command prints what the queried \
+            host knows, and exits with 69.
 
             The values of 'env' are hidden, and 'apply' refuses a file with hidden values. Use \
             --show-env to export jobs.
@@ -48,15 +48,14 @@ struct GetCommand: ParsableCommand {
     @Option(help: .init("Print this revision of one job.", valueName: "number"))
     var revision: UInt64?
 
-    @Flag(help: "Read from this host's cache. Works without a quorum.")
-    var stale = false
-
+    @OptionGroup var stale: StaleOption
     @OptionGroup var environment: ShowEnvOption
     @OptionGroup var connection: ConnectionOptions
 
     func validate() throws {
         guard self.revision != nil else { return }
-        guard self.keys.count == 1, self.keys[0].isLiteral, self.output == .yaml, !self.stale else {
+        guard self.keys.count == 1, self.keys[0].isLiteral, self.output == .yaml, !self.stale.isSet
+        else {
             throw ValidationError(
                 "--revision requires exactly one job, and cannot be used with -o json or "
                     + "--stale")
@@ -72,8 +71,12 @@ struct GetCommand: ParsableCommand {
                 (key, try list.job(inRevision: number, of: key).storedSpec(of: key))
             ])
         }
-        let documents = try self.fetchDocuments(self.connection.client())
-        if self.stale {
+        let client = try self.connection.client()
+        try self.stale.print { try self.print(self.fetchDocuments(client, isStale: $0)) }
+    }
+
+    private func print(_ documents: [KeyDocument]) throws {
+        if self.stale.isSet {
             Output.error("holdfast: this answer is from the host's cache and may be out of date")
         }
         switch self.output {
@@ -94,27 +97,28 @@ struct GetCommand: ParsableCommand {
         Output.error("holdfast: the values of 'env' are hidden; use --show-env to export them")
     }
 
-    private func fetchDocuments(_ client: HoldfastClient) throws -> [KeyDocument] {
+    private func fetchDocuments(_ client: HoldfastClient, isStale: Bool) throws -> [KeyDocument] {
         guard self.keys.isEmpty else {
             // Each argument is selected by itself, because checking several names needs a quorum.
-            return try self.keys.flatMap { try JobSelection([$0], to: "get", client).keys }.map {
+            return try self.keys.flatMap {
+                try JobSelection([$0], to: "get", client, stale: isStale).keys
+            }.map {
                 key in
                 try Self.requireJob(
-                    client.wait { try await $0.describe(key.text, stale: self.stale) })
+                    client.wait { try await $0.describe(key.text, stale: isStale) })
             }
         }
         var cached: [KeyDocument] = []
-        try client.forEachPage(matching: nil, withJobs: self.stale) { keys in
+        try client.forEachPage(matching: nil, withJobs: isStale, stale: isStale) { keys in
             // A key without a job definition is a lock.
             cached += keys.filter {
                 $0.desiredState != .absent && !ReservedKeyPrefixes.contains($0.key)
             }
         }
         for key in cached { try key.requireReadable("cannot get all jobs") }
-        guard !self.stale else { return cached }
-        // A job may have been deleted since it was listed. An empty list needs a quorum too.
-        let keys = cached.isEmpty ? [ClusterAlerts.key.text] : cached.map(\.key)
-        return try keys.compactMap { key throws in
+        guard !isStale else { return cached }
+        // A job may have been deleted since it was listed.
+        return try cached.map(\.key).compactMap { key throws in
             do throws(APIFailure) {
                 let current = try client.wait { try await $0.describe(key) }
                 return current.job == nil ? nil : current

@@ -104,7 +104,7 @@ struct DoctorCommand: ParsableCommand {
     /// Returns the names of a host's running jobs by their main processes.
     private func jobs(on host: String) throws -> [Int32: String] {
         var jobs: [Int32: String] = [:]
-        try self.connection.client().forEachPage(matching: nil) { page in
+        try self.connection.client().forEachPage(matching: nil, stale: true) { page in
             for job in page where job.host == host && job.lock == nil {
                 if let pid = job.pid { jobs[pid] = job.key }
             }

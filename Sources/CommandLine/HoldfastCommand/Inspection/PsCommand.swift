@@ -1,4 +1,5 @@
 internal import ArgumentParser
+internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastSpec
@@ -9,7 +10,7 @@ struct PsCommand: ParsableCommand {
         commandName: "ps",
         abstract: "List jobs and locks with their state, host and process ID.",
         discussion: """
-            The list comes from the queried host and can be out of date. 'holdfast whereis' reads \
+            The list comes from the queried host. If that has no quorum, the exit status is 69. 'holdfast whereis' reads \
             the state of one job from a quorum.
 
             A job is failed while it has a condition that 'on_failure' reports, even if it runs \
@@ -49,6 +50,7 @@ struct PsCommand: ParsableCommand {
     @Flag(help: "Print the list as JSON.")
     var json = false
 
+    @OptionGroup var stale: StaleOption
     @OptionGroup var connection: ConnectionOptions
 
     func validate() throws {
@@ -58,9 +60,13 @@ struct PsCommand: ParsableCommand {
     }
 
     mutating func run() throws {
-        let states = Set(self.state.map(\.value) + (self.failed ? [.failed] : []))
         let client = try self.connection.client()
         self.patterns = try JobSelection.resolve(self.patterns, client)
+        try self.stale.print { try self.list(client, isStale: $0) }
+    }
+
+    private func list(_ client: HoldfastClient, isStale: Bool) throws {
+        let states = Set(self.state.map(\.value) + (self.failed ? [.failed] : []))
         var all: [KeyDocument] = []
         var table = Self.table
         var isEmpty = true
@@ -69,7 +75,8 @@ struct PsCommand: ParsableCommand {
         var hasDeployment = false
         let only = self.patterns.count == 1 ? self.patterns.first : nil
         try client.forEachPage(
-            matching: only, in: states, withJobs: self.json, includesTemplateKeys: true
+            matching: only, in: states, withJobs: self.json, includesTemplateKeys: true,
+            stale: isStale
         ) { page in
             let keys = page.filter { key in
                 only != nil

@@ -32,11 +32,12 @@ struct JobSelection {
     ///   - patterns: The arguments of the command.
     ///   - verb: The action, which completes "cannot …".
     ///   - client: The client for the agent.
+    ///   - stale: Whether the host's cached list suffices without a quorum.
     ///   - isSuitable: Returns whether a pattern or a template selects a matching job.
     /// - Throws: `CommandFailure` if a pattern selects nothing, or `APIFailure` if one of several
     ///   named jobs does not exist.
     init(
-        _ patterns: [KeyPattern], to verb: String, _ client: HoldfastClient,
+        _ patterns: [KeyPattern], to verb: String, _ client: HoldfastClient, stale: Bool = false,
         where isSuitable: (KeyDocument) -> Bool = { _ in true }
     ) throws {
         (self.verb, self.isSingle) = (verb, patterns.count == 1)
@@ -49,7 +50,7 @@ struct JobSelection {
                 if patterns.count > 1 { _ = try client.send(EndpointRequest(.getKey, key.text)) }
                 keys = [key]
             } else {
-                let matches = try client.jobs(matching: pattern)
+                let matches = try client.jobs(matching: pattern, stale: stale)
                 // A stored template is a job itself.
                 let named = matches.filter { $0.key.utf8.elementsEqual(pattern.description.utf8) }
                 if named.isEmpty { (self.isSingle, isNamed) = (false, false) }
@@ -95,7 +96,8 @@ struct JobSelection {
             }
             let first = try client.send(
                 EndpointRequest(.listKeys).with(.prefix, name).with(.limit, 1).with(
-                    .omitDefinitions, true)
+                    .omitDefinitions, true
+                ).with(.stale, true)
             ).keys.first
             guard let first, first.lock == nil, first.key.utf8.elementsEqual(name.utf8) else {
                 return pattern
@@ -176,9 +178,9 @@ extension HoldfastClient {
     /// Returns the jobs and queues that match a pattern, with `worker@2` before `worker@10`.
     ///
     /// The internal jobs of queues and alerts match only a pattern that starts with their prefix.
-    func jobs(matching pattern: KeyPattern) throws -> [KeyDocument] {
+    func jobs(matching pattern: KeyPattern, stale: Bool = false) throws -> [KeyDocument] {
         var jobs: [KeyDocument] = []
-        try self.forEachPage(matching: pattern, withJobs: true) { page in
+        try self.forEachPage(matching: pattern, withJobs: true, stale: stale) { page in
             // A key without a job definition is a lock.
             jobs += page.filter {
                 $0.desiredState != .absent

@@ -1,4 +1,5 @@
 internal import ArgumentParser
+internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
 internal import HoldfastRecords
@@ -9,7 +10,7 @@ struct KVListCommand: ParsableCommand {
         commandName: "list",
         abstract: "List the keys in a bucket, or list the buckets.",
         discussion: """
-            The list comes from this host's cache and may be slightly out of date.
+            The list comes from this host's cache. Without a quorum, the exit status is 69.
 
             Exit status: 0 success; 4 the bucket does not exist.
 
@@ -32,6 +33,7 @@ struct KVListCommand: ParsableCommand {
     var json = false
 
     @OptionGroup var bucket: BucketOptions
+    @OptionGroup var stale: StaleOption
     @OptionGroup var connection: ConnectionOptions
 
     func validate() throws {
@@ -42,8 +44,12 @@ struct KVListCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.connection.client()
+        try self.stale.print { try self.list(client, isStale: $0) }
+    }
+
+    private func list(_ client: HoldfastClient, isStale: Bool) throws {
         if self.buckets {
-            let list = try client.send(.listBuckets)
+            let list = try client.send(EndpointRequest(.listBuckets).with(.stale, isStale))
             guard !self.json else { return try Output.json(list) }
             var table = Table(["BUCKET", "ENTRIES"], rightAligned: ["ENTRIES"])
             for row in list.buckets {
@@ -58,7 +64,7 @@ struct KVListCommand: ParsableCommand {
         var table = Table(
             ["KEY", "TOKEN", "BYTES", "AGE", "WHILE"], rightAligned: ["TOKEN", "BYTES", "AGE"])
         var isEmpty = true
-        let request = EndpointRequest(.listEntries, self.bucket.bucket.text)
+        let request = EndpointRequest(.listEntries, self.bucket.bucket.text).with(.stale, isStale)
         try client.forEachPage(of: request, prefix: self.prefix) { entries in
             if self.json {
                 all += entries

@@ -165,7 +165,7 @@ struct LogsCommand: ParsableCommand {
         for pattern in self.patterns {
             var found = pattern.isLiteral ? [pattern.prefix] : []
             if found.isEmpty {
-                try client.forEachPage(matching: pattern, includesTemplateKeys: true) {
+                try client.forEachPage(matching: pattern, includesTemplateKeys: true, stale: true) {
                     found += $0.filter { $0.lock == nil && !$0.isTemplate }.map(\.key)
                 }
             }

@@ -10,7 +10,7 @@ struct TimersCommand: ParsableCommand {
         commandName: "timers",
         abstract: "List scheduled jobs with their next and last runs.",
         discussion: """
-            The list comes from the queried host and can be out of date. Times are in this \
+            The list comes from the queried host. If that has no quorum, the exit status is 69. Times are in this \
             machine's time zone. Some columns are omitted on a narrow terminal. --json has all \
             fields.
 
@@ -44,6 +44,7 @@ struct TimersCommand: ParsableCommand {
     @Flag(help: "Print the result as JSON.")
     var json = false
 
+    @OptionGroup var stale: StaleOption
     @OptionGroup var connection: ConnectionOptions
 
     func validate() throws {
@@ -54,7 +55,13 @@ struct TimersCommand: ParsableCommand {
 
     func run() throws {
         guard !self.verify else { return try self.verifyHistory() }
-        let list = try self.connection.client().send(.listTimers)
+        let client = try self.connection.client()
+        try self.stale.print {
+            try self.print(client.send(EndpointRequest(.listTimers).with(.stale, $0)))
+        }
+    }
+
+    private func print(_ list: ScheduledJobList) throws {
         guard !self.json else { return try Output.json(list) }
         guard !list.timers.isEmpty else {
             return Output.error(

@@ -28,12 +28,18 @@ struct SeqListCommand: ParsableCommand {
     @Flag(help: "Print the result as JSON.")
     var json = false
 
+    @OptionGroup var stale: StaleOption
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
-        let list = try self.connection.client().send(
-            self.name.map { EndpointRequest(.getSequence, $0.text) }
-                ?? EndpointRequest(.listSequences))
+        let client = try self.connection.client()
+        if let name { return try self.print(client.send(EndpointRequest(.getSequence, name.text))) }
+        try self.stale.print {
+            try self.print(client.send(EndpointRequest(.listSequences).with(.stale, $0)))
+        }
+    }
+
+    private func print(_ list: IDSequenceList) throws {
         guard !self.json else { return try Output.json(list) }
         guard self.name == nil else {
             for line in list.sequences.flatMap({ Self.lines($0) }) {

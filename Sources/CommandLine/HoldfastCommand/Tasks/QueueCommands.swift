@@ -246,6 +246,7 @@ struct QueueListCommand: ParsableCommand {
     @Flag(help: "Print the list as JSON.")
     var json = false
 
+    @OptionGroup var stale: StaleOption
     @OptionGroup var connection: ConnectionOptions
 
     func validate() throws {
@@ -256,7 +257,13 @@ struct QueueListCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.connection.client()
-        let count = try self.queue.map { try self.listTasks($0, client) } ?? self.listQueues(client)
+        try self.stale.print { try self.list(client, isStale: $0) }
+    }
+
+    private func list(_ client: HoldfastClient, isStale: Bool) throws {
+        let count =
+            try self.queue.map { try self.listTasks($0, client, isStale) }
+            ?? self.listQueues(client, isStale)
         if count == 0, !self.json {
             let noun = self.queue == nil ? "queues" : "matching tasks"
             Output.error(self.states.failed ? "no failed or held tasks" : "no \(noun)")
@@ -264,8 +271,8 @@ struct QueueListCommand: ParsableCommand {
         if count > 0, self.states.failed { throw ExitCode(ExitStatusCode.negative.rawValue) }
     }
 
-    private func listQueues(_ client: HoldfastClient) throws -> Int {
-        let queues = try client.wait { try await $0.queues() }.queues.filter {
+    private func listQueues(_ client: HoldfastClient, _ isStale: Bool) throws -> Int {
+        let queues = try client.wait { try await $0.queues(stale: isStale) }.queues.filter {
             !self.states.failed || $0.failed + $0.held > 0
         }
         let titles = ["PENDING", "RUNNING", "DONE", "FAILED", "HELD"]
@@ -286,11 +293,12 @@ struct QueueListCommand: ParsableCommand {
         return queues.count
     }
 
-    private func listTasks(_ queue: Key, _ client: HoldfastClient) throws -> Int {
+    private func listTasks(_ queue: Key, _ client: HoldfastClient, _ isStale: Bool) throws -> Int {
         var (list, count, held) = (TaskList(), 0, TaskDocument?.none)
         var table = Table(["TASK", "STATE", "RUNS", "COMMAND"], rightAligned: ["RUNS"])
         let request = EndpointRequest(.listTasks, queue.text).with(
-            .taskStates, self.states.selected())
+            .taskStates, self.states.selected()
+        ).with(.stale, isStale)
         try client.forEachPage(of: request) { tasks in
             count += tasks.count
             guard !self.json, !tasks.isEmpty else { return list.tasks += tasks }

@@ -207,6 +207,15 @@ extension GuardStateMachine {
         return effects + self.completeTransitions(at: now)
     }
 
+    /// The time at which the last run that is stopping would be killed, or `nil` if the guard does not shut down.
+    package var shutdownDeadline: ClockReading? {
+        guard self.shutdownState == .stopping else { return nil }
+        return self.runs.indices.reduce(nil) { latest, slot in
+            guard case .grace(let until)? = self.runs[slot]?.stopState else { return latest }
+            return latest?.latest(until) ?? until
+        }
+    }
+
     /// Stops the runs of a guard that shuts down, unless a live run depends on them (G27).
     private mutating func stopRunsWithoutDependents(at now: ClockReading) -> [GuardEffect] {
         guard self.shutdownState == .stopping else { return [] }

@@ -154,6 +154,21 @@ struct LogCollectorTests {
         #expect(output.withLock { String(decoding: $0, as: UTF8.self) } == "secret\n")
         var status = stat()
         #expect(stat(target, &status) == 0 && status.st_size == 0)
+        // A later reader learns of the loss, even before the log can mention it.
+        for word in ["skipped", "dropped"] {
+            let text = Mutex<[UInt8]>([])
+            let isOver = Mutex(false)
+            _ = collector.read(try Key("job"), .lines(9), follow: false, windowBytes: 1 << 40) {
+                chunk in
+                text.withLock { $0 += chunk.bytes }
+                isOver.withLock { $0 = chunk.bytes.isEmpty }
+            }
+            for _ in 0..<3000 where !isOver.withLock({ $0 }) { usleep(10_000) }
+            #expect(
+                text.withLock { String(decoding: $0, as: UTF8.self) }.hasPrefix(
+                    "[holdfast: 7 bytes \(word)"))
+            unlink(log)
+        }
         try group.syncShutdownGracefully()
         unlink(log)
         unlink(target)
