@@ -18,11 +18,13 @@ struct PrivateDataTests {
                 #"shell: 'echo no access with \$A, \$B.; exit 1', restart: never, env: {B: second-secret}"#
             try cluster.expectCommand(
                 """
-                echo A=first-secret >env; holdfast apply - --no-wait <<END
+                echo A=first-secret | tee env >old; sleep 1; holdfast apply - --no-wait <<END
                 version: 1
                 jobs:
                   file: {\(failing), env_file: $PWD/env, \(hook.replacing("\\\"", with: "\""))file.sent'}
                   plain: {\(failing), \(hook.replacing("\\\"", with: "\""))plain.sent'}
+                  rotated: {shell: 'echo \\$A; echo A=other >$PWD/old; exit 1', restart: never, env_file: $PWD/old,
+                    \(hook.replacing("\\\"", with: "\""))rotated.sent'}
                 queues:
                   mail: {retries: 0, \(hook.replacing("\\\"", with: "\""))mail.sent'}
                 END
@@ -32,6 +34,10 @@ struct PrivateDataTests {
                 try cluster.retryUntilSuccess(
                     "grep -F '    no access with \(line)' \(name).sent", within: 60)
             }
+            try cluster.retryUntilSuccess("grep 'not quoted' rotated.sent", within: 60)
+            try cluster.expectCommand(
+                "! { cat rotated.sent; holdfast show file; holdfast show file --json; } | grep first-secret"
+            )
             try cluster.expectCommand(
                 "holdfast backup all.backup && ! grep -a first-secret all.backup")
             try cluster.expectCommand("holdfast show plain; true", prints: "no access with , ***.")

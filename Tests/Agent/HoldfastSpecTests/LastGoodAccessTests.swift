@@ -28,8 +28,7 @@ struct LastGoodAccessTests {
     func closed(text: String?) throws {
         let settings = try Self.settings(inPlaceOf: text)
         #expect(
-            !settings.hasOperators && settings.operatorUsers.isEmpty
-                && settings.api?.roles.isEmpty == true)
+            !settings.hasOperators && settings.api?.roles.isEmpty == true)
         #expect(
             settings.access.grants.isEmpty && settings.access.others == .state
                 && settings.access.locks == [])

@@ -517,7 +517,7 @@ struct CommandTests {
     func getNothingWithoutQuorum() throws {
         try Self.withServer { server in
             let empty = try CommandOutput.runCLI(["get"], socket: server.socket)
-            server.loseQuorum(for: .getKey)
+            server.loseQuorum(for: .listKeys)
             let noQuorum = try CommandOutput.runCLI(["get"], socket: server.socket)
             #expect(empty.status == 0 && noQuorum.status == 69)
         }
@@ -535,7 +535,7 @@ struct CommandTests {
             #expect(all.status == 0 && all.output.contains("billing-worker"))
             server.loseQuorum(for: .getKey)
             let noQuorum = try CommandOutput.runCLI(["get"], socket: server.socket)
-            #expect(noQuorum.status == 69 && noQuorum.output == "", "\(noQuorum.output)")
+            #expect(noQuorum.status == 69 && noQuorum.output == all.output, "\(noQuorum.output)")
             let stale = try CommandOutput.runCLI(["get", "--stale"], socket: server.socket)
             #expect(stale.status == 0 && stale.output == all.output)
             #expect(stale.errorOutput.contains("from the host's cache"))

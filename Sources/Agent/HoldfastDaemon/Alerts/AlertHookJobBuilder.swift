@@ -38,7 +38,8 @@ struct AlertHookJobBuilder {
             let output = failures.map { ($0.key, self.lastLine(of: $0)) }
             var job = Self.job(message, id: key.text, Dictionary(output) { $1 })
             let host = failures.compactMap(\.state.host).first
-            DeferredAlertOutput.request(runs, on: host, of: message.updates[0].spec, for: &job)
+            let started = runs.compactMap { run in self.start(of: run).map { (run, $0) } }
+            DeferredAlertOutput.request(started, on: host, for: &job)
             return completion(job)
         }
         var output: [Key: String] = [:]
@@ -60,6 +61,17 @@ struct AlertHookJobBuilder {
             token > self.node.cache.keys[key]?.record.job?.visibleRunFloor ?? .max
         else { return nil }
         return RunID(key: key.text, token: token)
+    }
+
+    /// Returns when a run began, if it is the current or the last one.
+    private func start(of run: RunID) -> WallTime? {
+        guard let record = (try? Key(run.key)).flatMap({ self.node.cache.keys[$0]?.record }) else {
+            return nil
+        }
+        if let last = record.lastOutcome, last.token == run.token {
+            return last.endedAt.subtracting(last.duration)
+        }
+        return record.token == run.token ? record.holder?.since : nil
     }
 
     /// Returns the line that the runner has reported and masked, or an empty text.
@@ -150,6 +162,8 @@ struct AlertHookJobBuilder {
                 condition: .onFailure, delay: .seconds(10), maximumDelay: .seconds(600),
                 limit: .init(count: 20, within: .seconds(86_400))))
         (job.role, job.plan.hasContainerVariables) = (spec.role, spec.container != nil)
+        job.needsListedAccount =
+            spec.needsListedAccount && job.user != nil && (spec.isStrict || spec.isClusterAlerts)
         if message.isTest { job.restart = RestartPolicy(condition: .never) }
         // An environment file may be the reason why the job failed to start.
         if hasAccount, cause != .environmentFile {

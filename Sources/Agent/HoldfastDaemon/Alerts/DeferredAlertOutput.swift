@@ -10,20 +10,16 @@ import Synchronization
 /// The stored alert only names the runs. The host that launches it adds what its own log has of them, and
 /// the runner masks that with the same files that those runs have read.
 enum DeferredAlertOutput {
-    /// The variable that lists the runs, as lines with a token and a key.
+    /// The variable that lists the runs: their earliest start in milliseconds, then lines with a token and a key.
     private static let runsVariable = "HOLDFAST_ALERT_RUNS"
 
     /// Lets an alert ask for the output of the runs of a job, and prefer the host that has it.
     static func request(
-        _ runs: [RunID], on host: String?, of spec: JobSpec, for alert: inout JobSpec
+        _ runs: [(id: RunID, start: WallTime)], on host: String?, for alert: inout JobSpec
     ) {
-        // A file that a hook writes is gone or different by now.
-        let isGenerated =
-            !spec.plan.preStart.isEmpty && spec.plan.environmentFiles.contains(where: \.isOptional)
-        guard !runs.isEmpty, !alert.plan.environmentFiles.isEmpty, !isGenerated, let host else {
-            return
-        }
-        let list = runs.map { "\($0.token) \($0.key)" }.joined(separator: "\n")
+        guard let start = runs.map(\.start).min(), !alert.plan.environmentFiles.isEmpty, let host
+        else { return }
+        let list = "\(start.milliseconds)" + runs.map { "\n\($0.id.token) \($0.id.key)" }.joined()
         alert.environment.append(EnvironmentVariable(name: Self.runsVariable, value: list))
         alert.environment.sort { ByteEqualString($0.name) < ByteEqualString($1.name) }
         alert.placement.prefer = [Label(name: "host", value: host)]
@@ -38,7 +34,9 @@ enum DeferredAlertOutput {
         guard name.key.hasPrefix(ReservedKeyPrefixes.alerts), !spec.plan.environmentFiles.isEmpty,
             let index = spec.environment.firstIndex(where: { $0.name == Self.runsVariable })
         else { return nil }
-        let sections = spec.environment[index].value.split(separator: "\n").compactMap {
+        let list = spec.environment[index].value.split(separator: "\n")
+        let start = String(list.first ?? "")
+        let sections = list.dropFirst().compactMap {
             line -> EventLoopFuture<String>? in
             let parts = line.split(separator: " ", maxSplits: 1)
             guard parts.count == 2, let token = Token(parts[0]),
@@ -53,7 +51,7 @@ enum DeferredAlertOutput {
             var spec = spec
             let output = sections.filter { !$0.isEmpty }.joined(separator: "\n")
             spec.environment[index] = EnvironmentVariable(
-                name: JobVariable.alertOutput, value: output)
+                name: JobVariable.alertOutput, value: start + "\n" + output)
             if output.isEmpty { spec.environment.remove(at: index) }
             return spec
         }

@@ -53,7 +53,9 @@ extension ClusterCache {
 
     /// Returns whether an admitted definition is one to which the rules apply.
     func isNewOrChanged(_ key: Key, _ spec: JobSpec) -> Bool {
-        guard var stored = self.keys[key]?.record.job?.spec else { return spec.isStrict }
+        guard var stored = self.keys[key]?.record.job?.spec else {
+            return spec.isStrict || spec.isClusterAlerts
+        }
         stored.role = spec.role
         return stored != spec
     }
@@ -172,7 +174,7 @@ extension ClusterCache {
     private func missingCgroups(for jobs: [(Key, JobSpec)]) -> JobHazard? {
         let hosts = self.servers { session, _ in session.isOpen }
         guard self.isComplete, hosts.contains(where: \.lacksCgroups) else { return nil }
-        for (key, spec) in jobs {
+        for (key, spec) in jobs where !spec.isClusterAlerts {
             guard let why = PlacementOrder.cgroupObstacle(to: spec.placement, among: hosts) else {
                 continue
             }

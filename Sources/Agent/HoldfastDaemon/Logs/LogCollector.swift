@@ -190,12 +190,18 @@ package final class LogCollector: Sendable {
         let before = file.writtenBytes
         let notice =
             "[holdfast: \(gap.byteCount) bytes dropped: the log file could not be written]\n"
-        if !file.append(notice: notice, of: gap.token, at: WallClock.read()) {
-            self.state.value.gaps[key] = gap
-        }
+        let isMarked = file.append(notice: notice, of: gap.token, at: WallClock.read())
+        self.setGap(isMarked ? nil : gap, of: key, in: file)
         guard file.writtenBytes > before else { return }
         self.state.value.latestRuns[key]?.byteCount += file.writtenBytes - before
         for (id, _) in self.state.value.readers[key] ?? [:] { self.serve(key, id) }
+    }
+
+    /// Remembers lost output, also for the next agent.
+    private func setGap(_ gap: RunOutputSize?, of key: ByteEqualString, in file: RotatingLogWriter)
+    {
+        self.state.value.gaps[key] = gap
+        file.files.gap = gap.map { ($0.token, $0.byteCount) }
     }
 
     /// Returns the writer for a key's log, and creates it if needed.
@@ -207,6 +213,10 @@ package final class LogCollector: Sendable {
             LogFileSet(directory: self.directory, name: Self.fileName(of: key)),
             statistics: self.statistics)
         self.state.value.writers[ByteEqualString(key)] = file
+        if self.state.value.gaps[ByteEqualString(key)] == nil, let gap = file.files.gap {
+            self.state.value.gaps[ByteEqualString(key)] = RunOutputSize(
+                token: gap.token, byteCount: gap.byteCount)
+        }
         return file
     }
 
@@ -253,7 +263,9 @@ package final class LogCollector: Sendable {
         }
         self.state.value.lostBytes += lost
         if lost > 0 {
-            self.state.value.gaps[key, default: RunOutputSize(token: name.token)].byteCount += lost
+            var gap = self.state.value.gaps[key] ?? RunOutputSize(token: name.token)
+            gap.byteCount += lost
+            self.setGap(gap, of: key, in: file)
         }
         for (id, reader) in self.state.value.readers[key] ?? [:] {
             if lost > 0 { self.deliverUnwritten(buffer, lost, of: name.token, to: reader) }

@@ -113,8 +113,30 @@ struct LogFileSet {
         }
     }
 
+    /// The output that was lost, and that the log does not mention yet.
+    ///
+    /// It is the target of a symbolic link, for which a full disk still has room.
+    var gap: (token: UInt64, byteCount: Int)? {
+        get {
+            var bytes = [UInt8](repeating: 0, count: 64)
+            let count = readlink(self.indexDirectory + "/gap", &bytes, bytes.count)
+            let numbers = String(decoding: bytes.prefix(max(0, count)), as: UTF8.self)
+                .split(separator: " ").compactMap { UInt64($0) }
+            return numbers.count == 2 ? (numbers[0], Int(clamping: numbers[1])) : nil
+        }
+        nonmutating set {
+            if newValue != nil { mkdir(self.indexDirectory, 0o750) }
+            guard let directory = self.openIndexDirectory() else { return }
+            defer { try? directory.close() }
+            unlinkat(directory.rawValue, "gap", 0)
+            guard let (token, byteCount) = newValue else { return }
+            symlinkat("\(token) \(byteCount)", directory.rawValue, "gap")
+        }
+    }
+
     /// Deletes all files and indexes of the log.
     func remove() {
+        self.gap = nil
         for number in 0..<Self.maxFiles { unlink(self.path(number)) }
         self.removeStaleIndexes()
         rmdir(self.indexDirectory)

@@ -12,8 +12,9 @@ extension APIServiceContext {
         _ endpoint: Endpoint<Body, Response>, _ summary: String, on router: Router,
         _ handler: @escaping (APIRequest<Body, Response>) -> Void
     ) {
+        let isPaged = endpoint.parameters.contains { $0 === Parameter<Key?>.after }
         router.handle(endpoint) { request in
-            guard !request[.stale], request.arguments.range.after == nil else {
+            guard !request[.stale], !isPaged || request[.after] == nil else {
                 return handler(request)
             }
             self.node.refresh {

@@ -27,6 +27,8 @@ extension HostConfiguration.AccessControl {
         (access.http, access.quota, access.isGroupSuspended) = (
             self.http.limited(to: .state), self.quota, true
         )
+        // The list grants nothing without operators, and their stored jobs still need it.
+        access.operatorUsers = self.operatorUsers
         // The grants have kept other users from their names.
         access.locks = self.grants.isEmpty ? self.locks : []
         return access

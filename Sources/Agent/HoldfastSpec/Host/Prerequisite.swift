@@ -81,7 +81,8 @@ extension JobSpec {
         where !file.isOptional && !self.isInManagedDirectory(file.path) {
             add(.file(file.path), .envFile)
         }
-        for file in plan.environmentFiles where self.isStrict && self.user == nil {
+        for file in plan.environmentFiles
+        where (self.isStrict || self.isClusterAlerts) && self.user == nil {
             add(.sharedFile(file.path), .envFile)
         }
         for volume in self.container?.volumes ?? [] where !self.isInManagedDirectory(volume.source)

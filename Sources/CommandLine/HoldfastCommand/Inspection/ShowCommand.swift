@@ -129,6 +129,12 @@ struct ShowCommand: ParsableCommand {
             !document.isTemplate
         {
             title("Last output")
+            guard self.canMask(document) else {
+                Output.wrappedLine(
+                    "not shown, because it could contain values of an env_file; run "
+                        + "'holdfast logs \(shell: self.key)', or add --show-env")
+                return try Self.checkState(document)
+            }
             // A user without permission to read the log gets a message, after all the other
             // sections.
             do throws(APIFailure) {
@@ -167,7 +173,9 @@ struct ShowCommand: ParsableCommand {
         report.ticks = (try? client.tickHistoryIfScheduled(self.key))?.ticks
         if document.timeZone != nil { report.next = self.nextTicks(of: document, client) }
         report.events = try? client.send(self.eventRequest).events
-        guard document.job != nil, document.tasks == nil, !document.isTemplate else {
+        guard document.job != nil, document.tasks == nil, !document.isTemplate,
+            self.canMask(document)
+        else {
             return report
         }
         // A chunk can end inside a character, so the chunks of a run are joined first.
@@ -193,6 +201,12 @@ struct ShowCommand: ParsableCommand {
                 host: $0.host, run: $0.run, text: self.mask(for: document).apply(to: $0.tail.text))
         }
         return report
+    }
+
+    /// Returns whether this command knows all values that it must hide.
+    private func canMask(_ document: KeyDocument) -> Bool {
+        let spec = try? document.job?.storedSpec(of: self.key)
+        return self.environment.showEnv || spec?.plan.environmentFiles.isEmpty != false
     }
 
     private func mask(for document: KeyDocument) -> SecretMask {

@@ -69,6 +69,18 @@ struct EnvironmentFileReader {
         return .init(try self.parse(fd, isTrusted: isTrusted), isTrusted: isTrusted)
     }
 
+    /// Returns when a file last changed, in milliseconds, or a later time.
+    ///
+    /// For a missing file, that is the last change of the nearest directory above it.
+    static func lastChange(of path: String) -> Int64 {
+        var (names, status) = (path.fields(separatedBy: "/"), stat())
+        while stat("/" + names.joined(separator: "/"), &status) != 0 {
+            guard errno == ENOENT, names.popLast() != nil else { return .max }
+        }
+        // The kernel stamps files with a clock that lags by up to 10 ms.
+        return Int64(status.st_ctim.tv_sec * 1000 + status.st_ctim.tv_nsec / 1_000_000 + 10)
+    }
+
     private func open() throws(RunStepFailure) -> Opening {
         let isTrusted =
             self.identity.isRunnerRoot && self.identity.allowsRoot

@@ -54,7 +54,11 @@ struct PreparedRun {
             let reader = self.reader(of: file)
             self.environment.files.append(try reader.read())
         }
-        if !plan.job.environmentFiles.isEmpty, let text = self.environment.completeAlertText(),
+        let files = plan.job.environmentFiles
+        if !files.isEmpty,
+            let text = self.environment.completeAlertText(lastChange: {
+                files.reduce(.min) { max($0, EnvironmentFileReader.lastChange(of: $1.path)) }
+            }),
             case let error = holdfast_run_set_input(text, text.utf8.count), error < 0
         {
             throw RunStepFailure("cannot pass the alert's text: " + System.text(-error))

@@ -21,6 +21,9 @@ package struct RunEnvironment: Sendable {
         "USER=root", "LOGNAME=root", "SHELL=/bin/sh", "LANG=" + JobVariable.defaultLocale,
     ]
 
+    private static let withheldNotice =
+        "\nThe output is not quoted, because an env_file has changed since the run began."
+
     private var launchEntries: [String]
     private let defaultCount: Int
     package var files: [File] = []
@@ -157,17 +160,20 @@ package struct RunEnvironment: Sendable {
 
     /// Moves the output of failed runs into the text of an alert, masked with the files that have been read.
     ///
+    /// - Parameter lastChange: Returns when one of the files last changed, in milliseconds. The output is dropped
+    ///   if its first line has an earlier time, because the runs have then had other values.
     /// - Returns: The new text, or `nil` if there is no such output.
-    package mutating func completeAlertText() -> String? {
+    package mutating func completeAlertText(lastChange: () -> Int64) -> String? {
         let (textPrefix, outputPrefix) = (
             JobVariable.alertText + "=", JobVariable.alertOutput + "="
         )
         guard let output = self.launchEntries.compactMap({ $0.suffix(after: outputPrefix) }).last,
             let index = self.launchEntries.lastIndex(where: { $0.suffix(after: textPrefix) != nil })
         else { return nil }
-        let mask = self.mask
+        let (mask, lines) = (self.mask, output.fields(separatedBy: "\n", keepingEmpty: true))
+        let isCurrent = lastChange() < Int64(lines[0]) ?? .min
         // The headings are not indented, and name the jobs.
-        for line in output.fields(separatedBy: "\n", keepingEmpty: true) {
+        for line in isCurrent ? Array(lines.dropFirst()) : [Self.withheldNotice] {
             self.launchEntries[index] +=
                 (line.utf8.first == 0x20 ? mask.apply(to: line) : line) + "\n"
         }

@@ -155,6 +155,9 @@ struct LaunchSpecBuilderTests {
         var access = HostConfiguration.AccessControl()
         #expect(self.succeeded(try self.prepare(job.admitted(over: job), users: .any)))
         #expect(!self.succeeded(try self.prepare(job.admitted(over: nil), users: .any)))
+        var alert = job.admitted(over: job)
+        alert.environment = [EnvironmentVariable(name: AlertJobRules.textVariable, value: "x")]
+        #expect(!self.succeeded(try self.prepare(alert, users: .any)))
         access.operatorUsers = ["bin"]
         #expect(
             self.succeeded(try self.prepare(job.admitted(over: nil), users: .any, access: access)))

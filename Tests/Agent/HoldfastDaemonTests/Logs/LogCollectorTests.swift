@@ -154,11 +154,14 @@ struct LogCollectorTests {
         #expect(output.withLock { String(decoding: $0, as: UTF8.self) } == "secret\n")
         var status = stat()
         #expect(stat(target, &status) == 0 && status.st_size == 0)
-        // A later reader learns of the loss, even before the log can mention it.
+        // A later agent's reader learns of the loss, even before the log can mention it.
+        let successor = LogCollector(
+            directory: directory, loop: group.next(),
+            logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
         for word in ["skipped", "dropped"] {
             let text = Mutex<[UInt8]>([])
             let isOver = Mutex(false)
-            _ = collector.read(try Key("job"), .lines(9), follow: false, windowBytes: 1 << 40) {
+            _ = successor.read(try Key("job"), .lines(9), follow: false, windowBytes: 1 << 40) {
                 chunk in
                 text.withLock { $0 += chunk.bytes }
                 isOver.withLock { $0 = chunk.bytes.isEmpty }
