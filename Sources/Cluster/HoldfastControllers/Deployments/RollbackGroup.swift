@@ -17,6 +17,8 @@ package struct RollbackGroup {
         let record: KeyRecord
         /// The present revision and the saved ones, newest first.
         var revisions: [JobRevision]
+        /// Whether a deployment has staged the job's deletion.
+        let isDropped: Bool
 
         /// Returns the revision that the job had just before a position, or `nil` if it did not exist.
         func revision(before base: UInt64) -> JobRevision? {
@@ -48,7 +50,9 @@ package struct RollbackGroup {
                     saved[index].deletion?.base = 0
                 }
             }
-            return Member(key: key, record: record, revisions: (current.map { [$0] } ?? []) + saved)
+            return Member(
+                key: key, record: record, revisions: (current.map { [$0] } ?? []) + saved,
+                isDropped: cache.keys[key]?.record.mark?.target?.action == .delete)
         }
         // The deletion of one instance must not make a failed release of the others the point.
         let isSound = self.members.allSatisfy {
@@ -321,6 +325,8 @@ package struct RollbackGroup {
             if present == nil { target.set = member.revisions.first?.info.set }
             var job = DeploymentRequest.Job(member.key, target)
             (job.expectedFence, job.base) = (member.record.fence, base ?? 0)
+            // The deletion keeps the fence, and a revival needs another plan.
+            if member.isDropped { job.expectedRevision = present?.revision?.number }
             job.restoredRevision = target.change(of: present) == .keep ? nil : revision?.number
             jobs.append(job)
         }
