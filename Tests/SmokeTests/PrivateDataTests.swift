@@ -23,7 +23,7 @@ struct PrivateDataTests {
                 jobs:
                   file: {\(failing), env_file: $PWD/env, \(hook.replacing("\\\"", with: "\""))file.sent'}
                   plain: {\(failing), \(hook.replacing("\\\"", with: "\""))plain.sent'}
-                  rotated: {shell: 'echo \\$A; echo A=other >$PWD/old; exit 1', restart: never, env_file: $PWD/old,
+                  rotated: {shell: 'echo \\$A; sleep 3; echo A=other >$PWD/old; exit 1', restart: never, env_file: $PWD/old,
                     \(hook.replacing("\\\"", with: "\""))rotated.sent'}
                 queues:
                   mail: {retries: 0, \(hook.replacing("\\\"", with: "\""))mail.sent'}

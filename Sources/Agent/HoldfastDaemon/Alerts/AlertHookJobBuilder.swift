@@ -25,14 +25,10 @@ struct AlertHookJobBuilder {
         let failures = message.updates.prefix(Self.maxExcerptJobs).filter { !$0.state.isOver }
         guard !failures.isEmpty else { return completion(Self.job(message, id: key.text, [:])) }
         // The variables of a task are not among those of its queue's alert.
-        let runs = failures.compactMap(self.readableRun).filter { run in
-            let own = (try? Key(run.key)).flatMap {
-                self.node.cache.keys[$0]?.record.job?.spec.environment
-            }
-            return own?.allSatisfy {
-                $0.name.hasPrefix("HOLDFAST_") || message.updates[0].spec.environment.contains($0)
-            } == true
-        }
+        let runs = failures.filter { update in
+            self.variables(of: update)?.allSatisfy(message.updates[0].spec.environment.contains)
+                == true
+        }.compactMap(self.readableRun)
         // Only the runner of the alert knows the values of an `env_file`.
         guard message.updates[0].spec.plan.environmentFiles.isEmpty else {
             let output = failures.map { ($0.key, self.lastLine(of: $0)) }
@@ -63,6 +59,17 @@ struct AlertHookJobBuilder {
         return RunID(key: key.text, token: token)
     }
 
+    /// Returns the `env` of the failed run, or `nil` if its task is no longer stored.
+    private func variables(of update: AlertPolicy.Update) -> [EnvironmentVariable]? {
+        guard let batch = update.state.tasks else { return update.spec.environment }
+        guard let id = batch.task.flatMap({ try? Key($0) }),
+            let name = QueuedTaskID(id, in: update.key),
+            let task = self.node.cache.entries[name.entry]?.record.task,
+            task.attempts.contains(where: { $0.outcome.token == update.state.token })
+        else { return nil }
+        return update.spec.environment + task.environment
+    }
+
     /// Returns when a run began, if it is the current or the last one.
     private func start(of run: RunID) -> WallTime? {
         guard let record = (try? Key(run.key)).flatMap({ self.node.cache.keys[$0]?.record }) else {
@@ -87,12 +94,10 @@ struct AlertHookJobBuilder {
     private func fetchExcerpt(
         _ update: AlertPolicy.Update, _ completion: @escaping (String) -> Void
     ) {
-        guard let run = self.readableRun(update) else { return completion("") }
+        guard let run = self.readableRun(update), let variables = self.variables(of: update) else {
+            return completion("")
+        }
         let key = self.slot(of: update) ?? update.key
-        // A task has variables of its own.
-        let variables =
-            update.spec.environment
-            + (self.node.cache.keys[key]?.record.job?.spec.environment ?? [])
         var (tail, formatter) = (OutputTail(limit: Self.excerptBytes), LogTextFormatter())
         func append(_ event: LogStreamEvent) { tail.append(formatter.bytes(of: event)) }
         var (isFinished, cancel) = (false, Cancellation?.none)

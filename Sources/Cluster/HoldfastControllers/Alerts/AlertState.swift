@@ -45,6 +45,8 @@ extension AlertState {
         package var count: Int
         /// The descriptions of the tasks after the first, as far as they fit.
         package var others: [String] = []
+        /// The ID of the first task, whose variables are masked in its output.
+        package var task: String?
     }
 
     /// The maximum size of `TaskBatch.others` in JSON.
@@ -60,6 +62,7 @@ extension AlertState {
             guard bytes <= Self.maxListBytes else { break }
             batch.others.append(line)
         }
+        batch.task = first.task.text
         var reported = self.reportedTasks ?? ReportedTaskFailures()
         reported.add(failures.map(\.id))
         (self.tasks, self.reportedTasks) = (batch, reported)

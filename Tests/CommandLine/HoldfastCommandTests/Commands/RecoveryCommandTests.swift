@@ -66,7 +66,7 @@ struct RecoveryCommandTests {
             let sample = try SampleBackup(count: 3000, size: 500)
             let file = server.directory + "/prod.backup"
             Self.serveBackup(sample.bytes, on: server)
-            try Self.write([1], to: file)
+            try Self.write(SampleBackup(count: 1, size: 1).bytes, to: file)
             let written = try CommandOutput.runCLI(["backup", file], socket: server.socket)
             #expect(written.status == 0 && written.errorOutput == "", "\(written.errorOutput)")
             #expect(
@@ -98,7 +98,8 @@ struct RecoveryCommandTests {
     func failedBackupKeepsOldFile() throws {
         try CommandTests.withServer { server in
             let file = server.directory + "/prod.backup"
-            try Self.write([1, 2, 3], to: file)
+            let previous = try SampleBackup(count: 1).bytes
+            try Self.write(previous, to: file)
             // More data than the socket buffers hold, so that the command has read some when the
             // stream ends.
             var bytes = try SampleBackup(count: 30_000).bytes
@@ -109,7 +110,7 @@ struct RecoveryCommandTests {
             #expect(truncated.status == 69 && truncated.output == "", "\(truncated.errorOutput)")
             #expect(
                 truncated.errorOutput.contains("a majority of voters"), "\(truncated.errorOutput)")
-            #expect(Self.fileInfo(file)?.count == 3)
+            #expect(Self.fileInfo(file)?.count == previous.count)
             // A corrupt backup is also discarded.
             bytes[50] ^= 1
             Self.serveBackup(bytes, on: server)
@@ -118,7 +119,7 @@ struct RecoveryCommandTests {
             server.loseQuorum(for: .backup)
             let rejected = try CommandOutput.runCLI(["backup", file], socket: server.socket)
             #expect(rejected.status == 69 && rejected.errorOutput.contains("no quorum"))
-            #expect(Self.fileInfo(file)?.count == 3)
+            #expect(Self.fileInfo(file)?.count == previous.count)
             #expect(Self.fileNames(in: server.directory) == ["prod.backup"])
             for path in ["/dev/null", server.directory, server.directory + "/none/x"] {
                 let unwritable = try CommandOutput.runCLI(["backup", path], socket: server.socket)
