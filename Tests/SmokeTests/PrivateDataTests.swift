@@ -18,7 +18,7 @@ struct PrivateDataTests {
                 #"shell: 'echo no access with \$A, \$B.; exit 1', restart: never, env: {B: second-secret}"#
             try cluster.expectCommand(
                 """
-                echo A=first-secret | tee env >old; sleep 1; holdfast apply - --no-wait <<END
+                echo A=first-secret | tee env >old; chmod 666 old; sleep 1; holdfast apply - --no-wait <<END
                 version: 1
                 jobs:
                   file: {\(failing), env_file: $PWD/env, \(hook.replacing("\\\"", with: "\""))file.sent'}

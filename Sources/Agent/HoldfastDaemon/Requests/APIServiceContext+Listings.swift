@@ -18,6 +18,7 @@ extension APIServiceContext {
                 return handler(request)
             }
             self.node.refresh {
+                if let failure = self.removedHostError(summary) { return request.fail(failure) }
                 func finish(_ response: NodeResponse) {
                     if case .entry = response { return handler(request) }
                     request.fail(self.readFailure(summary, response))

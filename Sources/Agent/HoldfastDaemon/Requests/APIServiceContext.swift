@@ -80,7 +80,7 @@ struct APIServiceContext {
 
     /// Returns an error if this host was removed from the cluster and its data is stale, or `nil`
     /// on a member.
-    private func removedHostError(_ summary: String) -> APIFailure? {
+    func removedHostError(_ summary: String) -> APIFailure? {
         let health = self.node.cache.health
         // A working host can also be rejected, by a lagging peer or after a split brain.
         guard health.isRemoved, health.foreignHosts.isEmpty,

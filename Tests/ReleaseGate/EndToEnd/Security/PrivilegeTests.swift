@@ -22,9 +22,11 @@ extension EndToEndTests {
         private static let app = "setpriv --reuid app --regid app --init-groups"
         private static let onH2 = "hosts: {require: {host: h2}}"
 
-        private static func run(_ body: (Cluster, _ h2: TestHost) throws -> Void) throws {
+        private static func run(
+            listing more: String = "", _ body: (Cluster, _ h2: TestHost) throws -> Void
+        ) throws {
             try Cluster.runOnMachines(setup: Self.setup) { cluster in
-                let users = "operator_users: [bob, super]"
+                let users = "operator_users: [bob, super, \(more)]"
                 try cluster.hosts[0].configure("access", "{operators: ops, \(users)}")
                 try cluster.hosts[1].configure("access", "{\(users)}")
                 for host in cluster.hosts.prefix(2) { try host.restartAgent() }
@@ -53,7 +55,7 @@ extension EndToEndTests {
         @Test("A witness is told that it is root on the servers, until they restrict that")
         func witness() throws {
             try Self.run { cluster, h2 in
-                try cluster.expectCommand("holdfast leave", at: h2)
+                try cluster.retryUntilSuccess("holdfast leave", at: h2)
                 try cluster.expectCommand("holdfast invite > invitation")
                 try cluster.retryUntilSuccess(
                     "holdfast join --witness < invitation 2> said", at: h2)
@@ -237,7 +239,7 @@ extension EndToEndTests {
 
         @Test("Only the client that started an attached run supplies its input")
         func attachedInput() throws {
-            try Self.run { cluster, h2 in
+            try Self.run(listing: "app") { cluster, h2 in
                 // This client never attaches, so any other would be the first.
                 let load = "--attach --user app --directory / -- sh -c 'cat >> /home/app/loaded'"
                 try cluster.expectCommand(
