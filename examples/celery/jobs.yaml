@@ -1,5 +1,6 @@
 version: 1
 defaults:
+  user: shop                                # Other jobs of the default account could read the password.
   env_file: /etc/shop/env                   # Sets REDIS_PASSWORD, which Holdfast never stores.
   env: {PYTHONPATH: /opt/shop}
 jobs:

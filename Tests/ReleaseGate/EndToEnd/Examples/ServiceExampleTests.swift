@@ -53,6 +53,7 @@ extension EndToEndTests {
         @Test("celery beat starts after Redis, and sends tasks from another host after a failover")
         func celery() throws {
             let setup = """
+                useradd --system shop
                 install -D -m 644 $examples/celery/shop.py /opt/shop/shop.py
                 install -D -m 600 /dev/null /etc/shop/env
                 echo 'REDIS_PASSWORD=only-in-the-file' > /etc/shop/env
