@@ -175,6 +175,7 @@ extension EndToEndTests {
                             user: \(user)
                             hosts: {require: {host: h1}}
                             env: {BASH_ENV: '$(echo obeyed >&2)', PATH: /nowhere}
+                            literal: true
                             env_file: /srv/data/env
                             container: {image: localhost/hello, volumes: ["/srv/data:/data"], init: false}
                             pre_start: [[bash, -c, 'echo hook $TO; env | grep -c ^TO=; true']]

@@ -35,12 +35,12 @@ extension EndToEndTests.NetworkTests {
                     output: "\"summary\" : \"\(summary)\""),
                 CommandExpectation(arguments: ["hosts"], status: 0, output: "not responding"),
                 CommandExpectation(
-                    arguments: ["ps"], status: 0, output: "this host has no quorum"),
+                    arguments: ["ps"], status: 69, output: "this host has no quorum"),
                 CommandExpectation(
-                    arguments: ["ps"], status: 0,
+                    arguments: ["ps"], status: 69,
                     output: "terminated on quorum loss; restarts when quorum returns"),
                 CommandExpectation(
-                    arguments: ["ps"], status: 0, output: "h2 has not answered for "),
+                    arguments: ["ps"], status: 69, output: "h2 has not answered for "),
                 CommandExpectation(
                     arguments: ["whereis", "web"], status: 69,
                     output: "cannot locate 'web'\(noQuorum)try again later, or run "
@@ -87,7 +87,7 @@ extension EndToEndTests.NetworkTests {
                 CommandExpectation(
                     arguments: ["next", "yearly"], status: 69,
                     output: "cannot list the next ticks of 'yearly'\(noQuorum)"),
-                CommandExpectation(arguments: ["timers"], status: 0, output: "0 3 1 1 *"),
+                CommandExpectation(arguments: ["timers"], status: 69, output: "0 3 1 1 *"),
                 CommandExpectation(
                     arguments: ["run-now", "yearly"], status: 69,
                     output: "cannot run 'yearly'\(noQuorum)\(unchangedHint)"),

@@ -26,12 +26,13 @@ import Testing
     }
 
     // The seeds found these bugs:
+    // - 911055: A deletion overtook an undo, and the job returned without its set.
     // - 7011012: A job whose return had been reverted was revived beside its first successor.
     // - 9623492: A migration was renamed just before its first run, and ran under both names.
     // - 13516117: A plan outlasted the revert of an earlier deployment, and missed the job that had returned.
     @Test(
         "Seeds of the sets profile that once failed now pass",
-        arguments: [7_011_012, 9_623_492, 13_516_117] as [UInt64])
+        arguments: [911_055, 7_011_012, 9_623_492, 13_516_117] as [UInt64])
     func setSeeds(seed: UInt64) {
         var simulation = Simulation(FaultProfile.sets.settings(seed: seed))
         simulation.runToEnd()

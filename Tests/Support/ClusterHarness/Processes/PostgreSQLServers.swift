@@ -72,7 +72,8 @@ final class PostgreSQLServers {
             options.hasPooler
             ? ["\(self.servers[0].host):\(self.poolerPort)"]
             : self.servers.map { "\($0.host):\($0.port)" }
-        self.url = "postgresql://holdfast@\(addresses.joined(separator: ","))/ops"
+        let query = namespaces.isEmpty ? "" : "?sslmode=prefer"
+        self.url = "postgresql://holdfast@\(addresses.joined(separator: ","))/ops" + query
     }
 
     var primary: Server { self.servers[0] }
