@@ -70,7 +70,8 @@ extension EndToEndTests.NetworkTests {
                     #expect(try holder.waitForExit() == loss.status, "\(holder.output)")
                 }
                 #expect(try next.waitForExit() == 0, "\(next.output)")
-                let localState = try host.api.send(.listKeys).keys.first { $0.key == "k" }
+                let localState = try host.api.send(EndpointRequest(.listKeys).with(.stale, true))
+                    .keys.first { $0.key == "k" }
                 #expect(localState?.state == (loss.onLost == "freeze" ? .frozen : .pending))
                 log.readNewLines()
                 try #require(log.violations.isEmpty, "\(log.violations)")

@@ -123,7 +123,7 @@ extension EndToEndTests {
             ]
             for (index, (arguments, reason)) in attempts.enumerated() {
                 let run = "run no\(index) --restart never \(arguments)"
-                if index < 3 {
+                if index < 4 {
                     // Another host's configuration might allow these jobs, so an operator's request
                     // is rejected before it is stored.
                     try cluster.expectCommand("cd \(app); \(asOperator) \(run)", status: 77)
@@ -134,12 +134,12 @@ extension EndToEndTests {
                 try cluster.retryUntilSuccess(
                     "\(asOperator) show no\(index) | tr -s ' \\n' ' ' | grep -F \"\(reason)\"")
             }
-            try cluster.expectCommand("\(asOperator) invite", status: 77)
+            try cluster.expectCommand("\(asOperator) invite >/dev/null", status: 77)
             let user = "setpriv --reuid 65532 --regid 65532"
             try cluster.expectCommand("\(user) --clear-groups holdfast ps", status: 77)
             // The agent is not a member of this group, so it cannot make the group own its socket.
             try cluster.expectCommand(
-                "\(user) --groups man holdfast invite && holdfast backup backup")
+                "\(user) --groups man holdfast invite >/dev/null && holdfast backup backup")
         }
     }
 }
