@@ -210,6 +210,7 @@ final class JobPortProxyController {
     private func runRound() {
         self.round += 1
         self.scheduleRound()
+        self.releaseEndedRuns()
         let isReportRound = self.round % Self.roundsPerReport == 0
         if isReportRound, self.node.cache.hosts.count > 1 {
             self.node.refresh {
@@ -239,6 +240,17 @@ final class JobPortProxyController {
             if isReportRound { self.reportListenErrors(errors ?? []) }
             self.scheduleUpdate()
         }
+    }
+
+    /// Frees the ports of the runs that have ended while no agent was running.
+    private func releaseEndedRuns() {
+        // By then, the cache has the record of every run that the guard has reported.
+        guard self.runPorts.hasInherited, self.informedRounds > 3 * Self.roundsPerReport,
+            self.node.cache.health.openSession != nil
+        else { return }
+        self.runPorts.releaseInherited(
+            except: self.node.cache.keys.filter { $1.record.holder?.session.host == self.node.host }
+                .map { ($0, $1.record.token) })
     }
 
     private func runsHere(_ key: Key) -> Bool {
@@ -300,14 +312,15 @@ final class JobPortProxyController {
 
     /// Finds how a client of the shared socket connects to a key that has no listener on this host.
     ///
-    /// The result is `nil` if this host is about to open one.
+    /// The result is `nil` if this host is about to open one, or if the voter has not answered.
     func lookUp(
         _ key: Key, _ completion: @escaping ReplyHandler<JobPortListeners.PortConfiguration?>
     ) {
         self.locator.ask(.init(mayStart: false), about: key) { answer in
             guard let published = answer.port else {
                 switch answer.state {
-                case .pending(_, let failure), .refused(let failure): completion(.failure(failure))
+                case .pending: completion(.success(nil))
+                case .refused(let failure): completion(.failure(failure))
                 case .ready: completion(.failure(.unknownKey(key)))
                 }
                 return
@@ -506,7 +519,9 @@ final class JobPortProxyController {
             return
         }
         do throws(LaunchPreparationError) {
-            let numbers = try self.runPorts.allocate(ports, for: key, launch.name.token)
+            let numbers = try self.runPorts.allocate(
+                ports, for: key, launch.name.token,
+                avoiding: self.ports.values.flatMap(\.port.tcpPorts))
             var launch = launch
             launch.spec.environment += zip(ports, numbers).map {
                 EnvironmentVariable(name: $0.variable, value: "\($1)")

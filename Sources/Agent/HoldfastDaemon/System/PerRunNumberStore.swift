@@ -24,7 +24,7 @@ struct PerRunNumberStore {
     /// Returns the path of a key's value.
     ///
     /// It is a dangling symbolic link to "TOKEN NUMBER…", which can be created atomically.
-    private func path(_ key: Key) -> String {
+    func path(_ key: Key) -> String {
         let name =
             self.hasUntrustedKeys
             ? Digest.sha256(of: Array(key.text.utf8)).map {
@@ -48,15 +48,27 @@ struct PerRunNumberStore {
 
     mutating func find(_ key: Key, _ token: Token) -> [UInt64]? {
         if let known = self.values[key] { return known.token == token ? known.value : nil }
+        guard let stored = Self.read(self.path(key)), stored.token == token else { return nil }
+        self.values[key] = stored
+        return stored.value
+    }
+
+    /// Returns the values in the directory, by path.
+    func readAll() -> [String: [UInt64]] {
+        let names = LogFileSet.names(in: try? .openFile(self.directory, .readOnly, .directory))
+        return names.reduce(into: [:]) { values, name in
+            let path = "\(self.directory)/\(name)"
+            values[path] = Self.read(path)?.value
+        }
+    }
+
+    private static func read(_ path: String) -> (token: Token, value: [UInt64])? {
         var text = [UInt8](repeating: 0, count: 1024)
-        let count = max(0, readlink(self.path(key), &text, text.count))
+        let count = max(0, readlink(path, &text, text.count))
         let words = String(decoding: text[..<count], as: UTF8.self).split(separator: " ")
         let value = words.dropFirst().compactMap { UInt64($0) }
-        guard !value.isEmpty, value.count == words.count - 1, Token(words[0]) == token else {
-            return nil
-        }
-        self.values[key] = (token, value)
-        return value
+        guard !value.isEmpty, value.count == words.count - 1 else { return nil }
+        return Token(words[0]).map { ($0, value) }
     }
 
     mutating func remove(_ key: Key) {

@@ -266,7 +266,7 @@ package final class JobPortListeners {
 
     private func admitByKey(
         _ channel: any Channel, to key: Key, isFramed: Bool, _ policy: any SharedSocketPolicy,
-        attempts: Int = 250
+        until deadline: NIODeadline = .now() + .seconds(30)
     ) {
         func admit(_ port: PortConfiguration) {
             do {
@@ -288,11 +288,12 @@ package final class JobPortListeners {
             switch admission {
             case .admit(let port): admit(port)
             case .refuse(let reply): Self.refuse(channel, reply)
-            case .retry where attempts == 0: Self.refuse(channel, policy.reply(for: .timedOut(key)))
+            case .retry where .now() >= deadline:
+                Self.refuse(channel, policy.reply(for: .timedOut(key)))
             case .retry:
                 channel.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(20)) {
                     self.admitByKey(
-                        channel, to: key, isFramed: isFramed, policy, attempts: attempts - 1)
+                        channel, to: key, isFramed: isFramed, policy, until: deadline)
                 }
             }
         }
