@@ -59,11 +59,11 @@ struct TemplateKeyTests {
 
     @Test("C38: Only a plain name after the '@' belongs to a stored template")
     func names() throws {
-        for name in ["7", "a.b_C-d", String(repeating: "x", count: 128)] {
+        for name in ["7", "a.b_C-d", "ann+shop@example.org", String(repeating: "x", count: 128)] {
             #expect(try Key("shop/c@\(name)").storedTemplate == Key("shop/c@"))
         }
         for name in [
-            "", "-rf", ".", "../x", "a b", "a@b", "é", "a;b", "`", "[",
+            "", "-rf", ".", "../x", "a b", "@b", "+1", "é", "a;b", "`", "[",
             String(repeating: "x", count: 129),
         ] {
             #expect(try Key("c@\(name)").storedTemplate == nil, "\(name)")
@@ -97,6 +97,20 @@ struct TemplateKeyTests {
         self.key.exit(1)
         self.key.apply(.run(repaired, request: Register.nonce))
         #expect(self.key.record.isClaimableWithoutDelay)
+    }
+
+    @Test("C38: A key whose program was not executed fails only when no other host is left")
+    mutating func keyTriesAnotherHost() throws {
+        for hasUntriedHost in [true, false] {
+            try self.key.launch(self.copy, isReady: false)
+            var report = KeyRecordChange.ExitReport(
+                termination: .refused("no program"), cause: .spontaneous, endedAt: Register.now,
+                duration: .zero)
+            report.hasUntriedHost = hasUntriedHost
+            self.key.apply(.free(nonce: Register.nonce, report))
+            #expect(self.key.record.isClaimableWithoutDelay == hasUntriedHost)
+            #expect(self.key.record.isFailedTemplateKey != hasUntriedHost)
+        }
     }
 
     @Test("C23: An absent key can be stopped, and only a user lifts that")

@@ -5,8 +5,9 @@ import HoldfastNode
 import HoldfastPaxos
 import HoldfastRecords
 
-/// Finds and starts the runs of keys for callers, on a voter by itself and otherwise by asking one (C39).
+/// Finds and starts the runs of keys for callers (C39).
 ///
+/// A voter answers by itself, except that one voter starts all new keys of a template.
 /// Confined to the API loop.
 final class KeyLocator {
     struct Question: Equatable {
@@ -45,7 +46,12 @@ final class KeyLocator {
 
     /// Calls `completion` within a few seconds, possibly before this method returns.
     func ask(_ question: Question, about key: Key, _ completion: @escaping (Answer) -> Void) {
-        guard !self.node.cache.isVoter else { return self.answer(question, key, completion) }
+        let isNew =
+            question.mayStart && self.node.cache.keys[key]?.record.job == nil
+            && self.node.cache.template(of: key) != nil
+        guard !self.node.cache.isVoter || isNew else {
+            return self.answer(question, key, completion)
+        }
         self.node.refresh {
             let (cache, now) = (self.node.cache, NodeDriver.now())
             let voters = cache.configuration?.voters.map(\.host) ?? []
@@ -57,6 +63,7 @@ final class KeyLocator {
                     StableHash.of(name, $0.text) < StableHash.of(name, $1.text)
                 })
             else { return self.read(key) { _ in self.answer(question, key, completion) } }
+            guard voter != self.node.host else { return self.answer(question, key, completion) }
             let id = self.questions.add(to: voter, timeout: Self.timeout) { answer in
                 let failure = APIFailure(
                     status: 503, summary: Self.summary(key), why: "\(voter) has not answered",

@@ -18,7 +18,7 @@ package enum KeyLocation: Equatable, Sendable {
 
 /// Finds the runs of keys for the callers that wait for them, and starts those that are on demand (C38, C39).
 ///
-/// Only a voter can count the keys of a template, so non-voters pass their callers' requests to one.
+/// A voter counts only its own starts in flight, so all hosts pass the new keys of a template to the same one.
 struct KeyDemandController: Controller {
     private struct Demand {
         let key: Key
@@ -35,12 +35,16 @@ struct KeyDemandController: Controller {
         /// An answer that needs a quorum read, because it turns the caller away.
         case refuse(KeyLocation)
         case start(RequestedJobChange)
+        /// Forgets a failed key, to make room for this one.
+        case evict(Key, Token)
     }
 
     struct Tag: Sendable {
         let id: ControllerOperationID
         /// The key that the request starts, or `nil` for a read.
         var started: Key?
+        /// The key that the request forgets.
+        var evicted: Key?
     }
 
     /// How long a request waits before it is answered as pending, and may therefore outlive its caller.
@@ -53,6 +57,8 @@ struct KeyDemandController: Controller {
     private var due: Set<ControllerOperationID> = []
     /// The keys whose start is in flight, by template.
     private var starting: [Key: Set<Key>] = [:]
+    /// The failed keys that are being forgotten.
+    private var evicting: Set<Key> = []
 
     var interval: Duration? { self.demands.isEmpty ? nil : .milliseconds(250) }
 
@@ -81,6 +87,7 @@ struct KeyDemandController: Controller {
             self.starting[template]?.remove(key)
             if self.starting[template]?.isEmpty == true { self.starting[template] = nil }
         }
+        if let key = tag.evicted { self.evicting.remove(key) }
         guard self.demands[tag.id] != nil else { return false }
         self.demands[tag.id]?.outstandingCount -= 1
         if !response.isChosen { self.demands[tag.id]?.isConfirmed = false }
@@ -118,6 +125,11 @@ struct KeyDemandController: Controller {
             }
             requests = [.node(.change(key, change), Tag(id: id, started: key))]
         case _ where time >= deadline: return self.finish(id, key, .pending(after: demand.after))
+        case .evict(let failed, let token):
+            self.evicting.insert(failed)
+            requests = [
+                .node(.change(failed, .automatic(.forget(token))), Tag(id: id, evicted: failed))
+            ]
         case .start, .refuse:
             demand.isConfirmed = true
             requests = [key, key.storedTemplate].compactMap(\.self).map {
@@ -144,7 +156,9 @@ struct KeyDemandController: Controller {
         let isStartable = AutomaticJobChange.startForConnection.affects(record)
         if let last = record.lastOutcome, last.token > demand.after ?? .max, record.holder == nil,
             record.isFailedTemplateKey || isStartable && record.idleReason == .finished,
-            last.status == .failed || last.status == .succeeded
+            last.status == .failed || last.status == .succeeded,
+            // Another host is about to try a program that was not executed.
+            !(last.failedBeforeCommand && record.shouldRun && record.delay == .zero)
         {
             return .answer(.ended(last))
         }
@@ -163,9 +177,22 @@ struct KeyDemandController: Controller {
         guard cache.isComplete, self.starting[name]?.contains(key) != true else { return .wait }
         let unseen = self.starting[name]?.count { cache.keys[$0]?.record.job == nil } ?? 0
         guard unseen + (cache.templateKeys[name]?.activeCount ?? 0) < limit else {
-            return .answer(.templateIsFull(limit))
+            return self.makeRoom(in: name, cache) ?? .answer(.templateIsFull(limit))
         }
         return .start(.run(spec))
+    }
+
+    /// Returns the step that forgets the oldest failed key for which nobody waits, or `nil` if there is none.
+    private func makeRoom(in template: Key, _ cache: ClusterCache) -> Step? {
+        let unused = (cache.templateKeys[template]?.failed ?? []).compactMap {
+            key -> (endedAt: WallTime, key: Key, token: Token)? in
+            guard let record = cache.keys[key]?.record, record.holder == nil, !record.shouldRun
+            else { return nil }
+            return record.lastOutcome.map { ($0.endedAt, key, record.token) }
+        }
+        guard !unused.isEmpty else { return nil }
+        let oldest = unused.filter { !self.evicting.contains($0.key) }.min { $0 < $1 }
+        return oldest.map { .evict($0.key, $0.token) } ?? .wait
     }
 }
 

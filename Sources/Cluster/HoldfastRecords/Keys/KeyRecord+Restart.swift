@@ -18,11 +18,12 @@ extension KeyRecord {
     /// (C3).
     mutating func endHolding(_ holder: Holder, _ report: KeyRecordChange.ExitReport) {
         let isBackfill = self.schedule?.run?.isBackfill == true
+        var isRelaunched = false
         defer {
             self.updateMoveAfterRun()
             if !isBackfill { self.addLastRunToTotals(of: holder) }
             self.updateMarkAfterRun(of: holder, hasUntriedHost: report.hasUntriedHost)
-            self.settleTemplateKey(after: holder)
+            self.settleTemplateKey(after: holder, isRelaunched: isRelaunched)
         }
         let wasComplete = self.isComplete
         self.holder = nil
@@ -41,7 +42,7 @@ extension KeyRecord {
         let mustTryAnotherHost = self.countFailure(
             outcome, of: holder, hasUntriedHost: report.hasUntriedHost)
         // C15: the command was not executed, so even a job that runs at most once may move.
-        let isRelaunched = mustTryAnotherHost && outcome.failedBeforeCommand
+        isRelaunched = mustTryAnotherHost && outcome.failedBeforeCommand
         let attempt = AttemptResult(
             host: holder.session.host, generation: holder.generation,
             termination: report.termination,
@@ -50,7 +51,7 @@ extension KeyRecord {
         if self.endTick(attempt) { return }
         guard let job = self.job else { return }
         if job.spec.schedule != nil { return self.resumeAfterUnscheduledRun(at: report.endedAt) }
-        if isRelaunched, !job.spec.restart.condition.coversExits {
+        if isRelaunched, !job.spec.restart.condition.coversExits || self.isTemplateKey {
             self.delay = .zero
             return
         }

@@ -3,7 +3,7 @@ package import HoldfastCore
 extension Key {
     /// The rule for the text after the `@` of a stored template's key, for messages.
     package static let instanceNameRule =
-        "1 to 128 ASCII letters, digits, '.', '_' or '-', and begin with a letter or digit"
+        "1 to 128 ASCII letters, digits, '.', '_', '-', '+' or '@', and begin with a letter or digit"
 
     /// The stored template that could start this key, or `nil` if its name is not allowed (C38).
     ///
@@ -16,7 +16,7 @@ extension Key {
         let name = self.text.utf8.dropFirst(template.text.utf8.count)
         let isValid =
             name.count <= 128 && isAlphanumeric(name.first ?? 0)
-            && name.allSatisfy { isAlphanumeric($0) || "._-".utf8.contains($0) }
+            && name.allSatisfy { isAlphanumeric($0) || "._-+@".utf8.contains($0) }
         return isValid ? template : nil
     }
 }
@@ -62,7 +62,9 @@ extension KeyRecord {
     }
 
     /// Forgets a template's key after the run of `holder`, unless it has failed or a user has stopped it.
-    mutating func settleTemplateKey(after holder: Holder) {
+    ///
+    /// `isRelaunched` says that the program was not executed, and that another host will try it.
+    mutating func settleTemplateKey(after holder: Holder, isRelaunched: Bool = false) {
         guard self.isTemplateKey, let job = self.job, let last = self.lastOutcome else { return }
         self.idleReason = .none
         guard !job.isStoppedByUser else { return }
@@ -70,6 +72,7 @@ extension KeyRecord {
         switch last.status {
         // The guard has refused the token, so the same start continues with a higher one.
         case .none where last.termination == .neverStarted && last.cause == .spontaneous: break
+        case .failed where isRelaunched: break
         case .failed:
             // mutant c38RestartNeedsCaller: true
             self.job?.isWanted = false

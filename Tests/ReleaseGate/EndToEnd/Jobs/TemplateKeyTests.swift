@@ -30,6 +30,24 @@ extension EndToEndTests {
                 to: cluster.scratch.path + "/keys.yaml")
         }
 
+        @Test(
+            "C38: A failed key makes room, and callers on all voters share one limit",
+            .timeLimit(.minutes(5)))
+        func limit() throws {
+            try Cluster.runFormed(.init(size: 3, hasPorts: true)) { cluster in
+                try Self.write(version: 1, in: cluster)
+                try cluster.expectCommand(
+                    "holdfast apply keys.yaml && ! holdfast connect c@bad </dev/null")
+                let calls = cluster.hosts.flatMap { host in
+                    (1...5).map {
+                        "echo | holdfast connect --socket \(host.socket) c@\($0)+a@\(host.name) &"
+                    }
+                }
+                try cluster.expectCommand(
+                    "{ \(calls.joined(separator: " ")) wait; } | grep -o ' v1' | wc -l | grep -x 3")
+            }
+        }
+
         @Test("C38: A template that is full raises an alert", .timeLimit(.minutes(5)))
         func fullTemplate() throws {
             try Cluster.runFormed(.init(size: 1, hasPorts: true)) { cluster in
@@ -39,6 +57,8 @@ extension EndToEndTests {
                     sed -i 's|max_instances: 3|max_instances: 1, on_failure: [/bin/true]|' keys.yaml
                     holdfast apply keys.yaml && echo | holdfast connect c@1
                     """)
+                try cluster.expectCommand(
+                    "echo | holdfast connect c@2", status: 75, prints: "limit of 1 key")
                 try cluster.retryUntilSuccess("holdfast alert list | grep 'new keys are refused'")
                 try cluster.expectCommand(
                     "holdfast ps --failed", status: 1, prints: "keys are refused")
@@ -65,7 +85,6 @@ extension EndToEndTests {
                 try expect("holdfast logs c@2", "hello from c@2")
                 try expect("echo | holdfast connect c@bad", status: 3, "exited with status 7")
                 try expect("holdfast run c@3 -- /bin/false", "was not changed")
-                try expect("echo | holdfast connect c@4", status: 75, "limit of 3 keys")
                 try expect(
                     "holdfast stop c@5 && echo | holdfast connect c@5", status: 3, "it is stopped")
                 try expect("holdfast ps --failed", status: 1, "2 running, 1 failed, 1 stopped")

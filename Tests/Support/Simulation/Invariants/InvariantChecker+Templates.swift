@@ -59,12 +59,13 @@ extension InvariantChecker {
             let last = record.lastOutcome
         {
             self.templates.claims[RunID(key: key, token: before.token)] = nil
+            let isRelaunched = record.shouldRun && last.failedBeforeCommand
             if record.shouldRun, record.lastRequest == before.lastRequest,
-                last.termination != .neverStarted
+                last.termination != .neverStarted, !isRelaunched
             {
                 self.fail(.startsNeedCallers, "\(key) will run again without a caller")
             }
-            let hasFailed = last.status == .failed && record.isFailedTemplateKey
+            let hasFailed = last.status == .failed && record.isFailedTemplateKey && !isRelaunched
             self.templates.failures[key] = hasFailed ? self.now : nil
         }
         guard let holder = record.holder, holder.nonce != before.holder?.nonce,
