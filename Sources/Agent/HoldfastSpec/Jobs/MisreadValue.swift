@@ -14,7 +14,9 @@ struct MisreadValue {
     var text: String
     var position: SourcePosition
 
-    /// Finds them in the commands and variables of a field. Any other value has a syntax that shows such a slip.
+    /// Finds them in the commands and variables of a field.
+    ///
+    /// Any other value has a syntax that shows such a slip.
     static func all(in node: YAMLNode, of field: JobField) -> [Self] {
         Self.all(in: node, of: field, isText: field == .env || Self.commandFields.contains(field))
     }

@@ -45,7 +45,7 @@ package struct HostDocument: Codable, Hashable, Sendable {
     package var isWitness: Bool?
     /// The version of the host's agent, if known.
     package var version: String?
-    /// The time zone of the host's machine when its agent started. It is absent for UTC, and empty if it has no name.
+    /// The time zone of the host's machine when its agent started, which is absent for UTC, and empty if it has no name.
     package var timeZone: String?
     /// The fingerprint of the host key, as 32 hexadecimal digits.
     package var key: String?

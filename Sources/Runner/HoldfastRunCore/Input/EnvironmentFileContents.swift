@@ -28,7 +28,9 @@ package struct EnvironmentFileContents: Hashable, Sendable {
 
     /// The assignments in the file's order, which may repeat a name.
     package private(set) var variables: [Variable] = []
-    /// The lines with which no strict job starts. An unclear value is read as systemd reads it.
+    /// The lines with which no strict job starts.
+    ///
+    /// An unclear value is read as systemd reads it.
     package private(set) var unclearLines: [UnclearLine] = []
 
     package init() {}
