@@ -194,7 +194,7 @@ let package = Package(
                 "HoldfastSequences",
                 "HoldfastServer", "HoldfastSessions", "HoldfastShell", "HoldfastSpec",
                 "HoldfastStorage", "HoldfastStoreSettings", "HoldfastSystem", "HoldfastTransport",
-                "HoldfastTrust", argumentParser, logging, nioCore, nioPosix, system,
+                "HoldfastTrust", argumentParser, logging, nioCore, nioHTTP, nioPosix, system,
             ]),
         // Without pkg-config, whose library path would hide the tarball's static libraries.
         systemLibrary("Agent/CSystemd", apt: "libsystemd-dev"),
@@ -222,9 +222,9 @@ let package = Package(
         module(
             "Agent/HoldfastTransport",
             [
-                "HoldfastAddresses", "HoldfastCore", "HoldfastHandshake", "HoldfastListeners",
-                "HoldfastSystem",
-                "HoldfastTrust", nioCore, nioPosix, nioSSL, nioTLS, system,
+                "CHoldfastLinux", "HoldfastAddresses", "HoldfastCore", "HoldfastHandshake",
+                "HoldfastListeners", "HoldfastSystem", "HoldfastTrust", nioCore, nioHTTP, nioPosix,
+                nioSSL, nioTLS, system,
             ]),
         module("Agent/HoldfastTrust", ["COpenSSL", "HoldfastAddresses", "HoldfastCore"]),
         systemLibrary("Agent/COpenSSL", pkgConfig: "libcrypto", apt: "libssl-dev"),

@@ -11,7 +11,7 @@ import HoldfastRecords
 package import HoldfastServer
 import HoldfastSessions
 package import HoldfastSpec
-package import HoldfastTransport
+import HoldfastTransport
 package import Logging
 package import NIOCore
 import NIOPosix
@@ -32,7 +32,7 @@ package final class APILoopState {
     private let numbers: HostSequenceNumberController
     private let problems: HostProblemReporter
     private let audit: AuditTrail
-    private let prerequisites: PrerequisiteService
+    private let memberRouter: Router
     private var onFirstGuard: (() -> Void)?
 
     /// Creates the services and controllers of a host.
@@ -41,8 +41,7 @@ package final class APILoopState {
     /// `onFirstGuard` is called once, when a guard first connects.
     package init(
         configuration: HostConfiguration, hostInfo: HostInfo, node: APILoopNodeClient,
-        sequences: IDSequenceAllocatorClient, portListeners: NIOLoopBoundBox<JobPortListeners?>,
-        logger: Logger,
+        sequences: IDSequenceAllocatorClient, logger: Logger,
         access: APIAuthorizationPolicy? = nil, limits: APILimits = APILimits(),
         onFirstGuard: @escaping () -> Void
     ) {
@@ -69,13 +68,15 @@ package final class APILoopState {
         self.problems.start()
         let ports = JobPortProxyController(
             APIServiceContext(node: node, hostInfo: hostInfo), service.jobs.locator, configuration,
-            portListeners)
+            node.portListeners)
         self.ports = ports
         let audit = AuditTrail(node: node)
         let policy = HostJobLaunchPolicy(configuration, agentUserID: getuid())
-        let prerequisites = PrerequisiteService(service.cluster.context, policy: policy)
+        let prerequisites = PrerequisiteService(
+            service.cluster.context, policy: policy)
         (self.services, self.processes) = (service, processes)
-        (self.audit, self.prerequisites) = (audit, prerequisites)
+        self.audit = audit
+        self.memberRouter = service.makeMemberRouter(prerequisites: prerequisites)
         self.remoteAPI = configuration.api
         let dashboard = MetricsService(service).makeRouter(prerequisites: prerequisites)
         self.dashboard = dashboard
@@ -94,7 +95,7 @@ package final class APILoopState {
             path: configuration.socket,
             access: access ?? APIAuthorizationPolicy(configuration.access),
             limits: limits,
-            router: service.makeRouter(policy: policy, prerequisites: prerequisites, ports: ports),
+            router: service.makeRouter(policy: policy, prerequisites: prerequisites),
             dashboard: dashboard, auditsValues: configuration.auditsValues, on: node.loop
         ) { user, record in
             audit.append(record, by: user)
@@ -135,8 +136,12 @@ package final class APILoopState {
             if let message = try? OpaquePeerMessage(bytes: bytes) {
                 self.receive(message, from: host)
             }
-        case .route(let host, let route): self.node.addresses?.record(route, of: host)
-        case .members: self.services.membership.recordKey()
+        case .route(let host, let route):
+            self.node.addresses?.record(route, of: host)
+            self.node.streams.updatePeers()
+        case .members:
+            self.services.membership.recordKey()
+            self.node.streams.updatePeers()
         case .unauthenticatedRequest(let number, let request):
             self.services.membership.handleJoinRequest(request) {
                 self.node.submit(.reply(number, $0))
@@ -179,13 +184,10 @@ package final class APILoopState {
 
     private func receive(_ message: OpaquePeerMessage, from host: HostName) {
         switch message {
-        case .log(let message): self.node.logRelay.receive(message, from: host)
         case .audit(let batch): self.audit.receive(batch, from: host)
         case .port(let message): self.ports.receive(message, from: host)
-        case .control(let message): self.services.control.relay.receive(message, from: host)
         case .deadlockProbe(let probe): self.services.locks.handle(probe)
         case .clearLockQueue(let key): self.services.locks.rejectWaiters(for: key)
-        case .prerequisites(let message): self.prerequisites.receive(message, from: host)
         case .hostProblems(let list): self.problems.receive(list, from: host)
         case .space(let message): self.services.admission.receive(message, from: host)
         // The lease loop passes these directly to the sequence loop.
@@ -208,7 +210,13 @@ extension APILoopState {
             let remote = self.remoteAPI.map { self.listen($0, with: listeners) }
             // Job ports start last. By now no other agent has these sockets, and the host's own
             // addresses are bound.
-            self.ports.start(with: listeners, access: self.server.access)
+            let this = NIOLoopBound(self, eventLoop: self.node.loop)
+            self.ports.start(with: listeners, access: self.server.access) { socket in
+                this.eventLoop.execute {
+                    this.value.server.serveMember(on: socket, with: this.value.memberRouter)
+                }
+            }
+            self.node.streams.updatePeers()
             self.reportHandshakeFloods()
             return .andAllSucceed([page, remote].compactMap(\.self), on: self.node.loop)
         }.nonisolated()

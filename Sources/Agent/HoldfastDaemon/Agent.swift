@@ -179,7 +179,7 @@ package final class Agent: Sendable {
             let node = APILoopNodeClient(
                 host: self.configuration.name, health: health, commands: commands, logs: logs,
                 dataLoop: self.dataGroup.next(), lockClients: self.lockClients,
-                addresses: self.addressPlan, logger: self.logger,
+                addresses: self.addressPlan, portListeners: self.portListeners, logger: self.logger,
                 loop: apiLoop)
             node.rejectedConfiguration = self.source.rejection.map {
                 .init(
@@ -190,7 +190,7 @@ package final class Agent: Sendable {
             // The node client and the API state live as long as the process.
             let api = APILoopState(
                 configuration: self.configuration, hostInfo: hostInfo, node: node,
-                sequences: sequences, portListeners: self.portListeners, logger: self.logger
+                sequences: sequences, logger: self.logger
             ) {
                 guard self.source.hasNewGuardSocket else { return }
                 self.dataGroup.next().execute { self.saveConfiguration(warning: client) }

@@ -243,6 +243,18 @@ package final class APIServer {
         try self.serve(channel, peer)
     }
 
+    /// Takes ownership of a socket that carries the requests of another member, and serves those of `router`.
+    package func serveMember(on socket: CInt, with router: Router) {
+        let bound = NIOLoopBound((self, router), eventLoop: self.loop)
+        _ = ClientBootstrap(group: self.loop).channelInitializer { channel in
+            channel.eventLoop.makeCompletedFuture {
+                let (server, router) = bound.value
+                try server.reserveConnectionSlot(for: .member)
+                try server.serve(channel, .member, memberRouter: router)
+            }
+        }.withConnectedSocket(socket)
+    }
+
     /// Serves only the status page on a connection that the caller has accepted.
     ///
     /// - Throws: ``APIFailure`` if the connection quota is exhausted.
@@ -252,9 +264,11 @@ package final class APIServer {
     }
 
     private func serve(
-        _ channel: any Channel, _ peer: APIClientIdentity, page: StatusPage? = nil
+        _ channel: any Channel, _ peer: APIClientIdentity, page: StatusPage? = nil,
+        memberRouter: Router? = nil
     ) throws {
-        let connection = APIConnection(server: self, peer: peer, page: page)
+        let connection = APIConnection(
+            server: self, peer: peer, page: page, memberRouter: memberRouter)
         let identity = ObjectIdentifier(channel)
         self.connections[identity] = channel
         let bound = NIOLoopBound((self, connection), eventLoop: self.loop)

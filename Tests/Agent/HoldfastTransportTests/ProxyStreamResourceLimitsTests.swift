@@ -32,6 +32,7 @@ struct ProxyStreamResourceLimitsTests {
             self.listeners = try loop.submit {
                 let proxy = PortProxy(
                     host: host, security: security, loop: loop, onDemand: { _ in },
+                    serveAPI: { close($0) },
                     socketBelongsToRun: { _, _ in true }, onMemoryFreed: onMemoryFreed)
                 var route = PortProxy.Route(token: 1)
                 (route.host, route.targets) = (host, [PortProxy.mainPort: target])

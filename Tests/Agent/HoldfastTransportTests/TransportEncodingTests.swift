@@ -59,7 +59,7 @@ struct TransportEncodingTests {
         let control: [ProxyStreamFrame] = [
             .open(try Key("web"), 2, port: 3), .attach(AttachSocketName(number: 4), processID: 5),
             .accepted,
-            .grantCredit(6), .releaseCredit(7), .responseComplete, .endOfStream, .reset,
+            .grantCredit(6), .releaseCredit(7), .responseComplete, .endOfStream, .reset, .api,
         ]
         func bytes(_ frame: ProxyStreamFrame) -> [UInt8] {
             var buffer = ByteBuffer()

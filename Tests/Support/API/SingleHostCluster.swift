@@ -214,8 +214,7 @@ package final class SingleHostCluster: Sendable {
                 name: Self.host, dataDirectory: "", logsDirectory: "",
                 socket: "/nonexistent/holdfast.sock", guardSocket: "",
                 listen: nil, users: .any),
-            hostInfo: Self.info, node: client, sequences: self.sequences,
-            portListeners: .makeEmptyBox(eventLoop: client.loop), logger: Self.logger
+            hostInfo: Self.info, node: client, sequences: self.sequences, logger: Self.logger
         ) {}
         self.api.value = api
         return api.services

@@ -71,7 +71,7 @@ package final class TestServer: Sendable {
             let api = APILoopState(
                 configuration: configuration,
                 hostInfo: SingleHostCluster.info(of: host), node: node,
-                sequences: cluster.sequences, portListeners: .makeEmptyBox(eventLoop: node.loop),
+                sequences: cluster.sequences,
                 logger: SingleHostCluster.logger, access: self.access, limits: self.limits
             ) {}
             cluster.api.value = api

@@ -221,7 +221,7 @@ final class DashboardPages {
         let run = try request.run()
         self.services.jobs.runs(key, stale: true, for: request.redaction) { runs in
             details.runs = (try? runs.get().runs) ?? []
-            self.services.control.relay.usage.measure(key, record) { usage in
+            self.services.control.usage.measure(key, record) { usage in
                 details.usage = usage.map { (Double($0.millicores) / 1000, $0.memoryBytes) }
                 self.outputs.read(key, run: run, .onPage, for: request) { output in
                     details.output = OutputExcerpt(output)

@@ -6,7 +6,7 @@ import HoldfastGuardCore
 package import HoldfastNode
 import HoldfastRecords
 import HoldfastSpec
-import HoldfastTransport
+package import HoldfastTransport
 package import Logging
 package import NIOCore
 
@@ -52,10 +52,13 @@ package final class APILoopNodeClient {
     let logger: Logger
     /// The driver of all controllers, which lives as long as this client.
     lazy var controllers = ControllerDriver(node: self)
+    /// The box in which the port loop has the proxy, once that has started.
+    let portListeners: NIOLoopBoundBox<JobPortListeners?>
+    var streams: HostStreams { HostStreams(node: self) }
+    var members: MemberClient { MemberClient(self) }
     /// The reader of the job logs of all hosts.
-    private(set) lazy var logRelay = LogRelay(loop: self.loop, logs: self.logs, host: self.host) {
-        self.send(.log($0), to: $1)
-    }
+    private(set) lazy var logRelay = LogRelay(
+        logs: self.logs, host: self.host, members: self.members)
 
     /// The manager of this host's and its peers' addresses, or `nil` if this host does not listen
     /// for peers.
@@ -80,18 +83,21 @@ package final class APILoopNodeClient {
     ///   - dataLoop: The loop that may block on the data directory, by default the log loop.
     ///   - lockClients: The connections that the guard channel shares, or `nil` without a real guard.
     ///   - addresses: The addresses at which this host listens for peers, if it does.
+    ///   - portListeners: The box for the proxy, without which no other host can be asked.
     ///   - logger: The logger for cluster events.
     ///   - loop: The API loop.
     package init(
         host: HostName, health: NodeHealth, commands: Mailbox<NodeCommand>, logs: LogCollector,
         dataLoop: (any EventLoop)? = nil, lockClients: LockClientConnections?,
-        addresses: PeerListenAddressPlan?, logger: Logger,
+        addresses: PeerListenAddressPlan?, portListeners: NIOLoopBoundBox<JobPortListeners?>? = nil,
+        logger: Logger,
         loop: any EventLoop
     ) {
         precondition(commands.loop !== loop, "user requests must not run on the lease loop")
         (self.host, self.lockClients) = (host, lockClients)
         self.cache = ClusterCache(host: host, health: health)
         self.commands = commands
+        self.portListeners = portListeners ?? .makeEmptyBox(eventLoop: loop)
         self.logs = logs
         self.dataLoop = dataLoop ?? logs.loop
         self.events = EventLog(

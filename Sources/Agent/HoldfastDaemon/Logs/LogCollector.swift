@@ -311,10 +311,12 @@ package final class LogCollector: Sendable {
                 switch start {
                 case .lines(let lines): (lines, Int.max)
                 case .currentRun: (Int.max, self.state.value.latestRuns[exact]?.byteCount ?? 0)
+                case .after: (Int.max, 0)
                 }
             let log = LogReader(
                 file.files, filter, lines: lines, bytes: bytes, written: file.writtenBytes,
                 follows: follow || filter.followsUntilExit)
+            if case .after(let cursor) = start { log.resume(after: cursor) }
             let reader = Reader(log, windowBytes: windowBytes, deliver: deliver)
             // The disk may still have no room for the mark.
             if let gap = self.state.value.gaps[exact], gap.token <= filter.runs.upperBound {

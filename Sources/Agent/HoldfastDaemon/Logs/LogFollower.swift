@@ -24,6 +24,8 @@ final class LogFollower {
     /// Signals from earlier reads are ignored.
     private var generation = 0
     private var readHandle: LogReadHandle?
+    /// Where the current read continues if it is interrupted.
+    private var position = LogStartPosition.currentRun
     /// The number of bytes that the client has not consumed yet.
     private var unconsumedBytes = 0
     private var lastReceived = NIODeadline.now()
@@ -125,6 +127,7 @@ final class LogFollower {
 
     private func read(_ source: HostName, _ start: LogStartPosition) {
         self.source = source
+        self.position = start
         self.generation += 1
         let expectedGeneration = self.generation
         self.lastReceived = .now()
@@ -132,11 +135,11 @@ final class LogFollower {
         {
             [weak self] signal in
             guard let self, !self.isFinished, expectedGeneration == self.generation else { return }
-            self.receive(signal, start)
+            self.receive(signal)
         }
     }
 
-    private func receive(_ signal: ResponseStreamEvent<LogChunk>, _ start: LogStartPosition) {
+    private func receive(_ signal: ResponseStreamEvent<LogChunk>) {
         switch signal {
         case .opened: self.sink.open()
         case .element(let chunk): self.forward(chunk)
@@ -153,7 +156,6 @@ final class LogFollower {
                 self.sink.finish(failure)
                 return
             }
-            // A host that did not respond has sent no output, so repeat the same request.
             let (bound, expectedGeneration) = (
                 NIOLoopBound(self, eventLoop: self.loop), self.generation
             )
@@ -161,13 +163,14 @@ final class LogFollower {
                 guard !bound.value.isFinished, bound.value.generation == expectedGeneration else {
                     return
                 }
-                bound.value.read(source, start)
+                bound.value.read(source, bound.value.position)
             }
         }
     }
 
     private func forward(_ chunk: LogChunk) {
         self.lastReceived = .now()
+        if let cursor = chunk.cursor { self.position = .after(cursor) }
         guard let source = self.source, self.isShown(chunk) else {
             self.readHandle?.didConsume(chunk.bytes.count)
             return
@@ -179,26 +182,6 @@ final class LogFollower {
             [weak self, handle = self.readHandle] count in
             self?.unconsumedBytes -= count
             handle?.didConsume(count)
-        }
-    }
-}
-
-/// The position at which a read of a job's log starts.
-package enum LogStartPosition: Hashable, Sendable {
-    case lines(Int)
-    /// The start of the current run's output, or of the last run's output if the job is not
-    /// running.
-    case currentRun
-
-    /// Decodes a start position from its wire value.
-    package init(_ lines: UInt32) {
-        self = lines == .max ? .currentRun : .lines(Int(lines))
-    }
-
-    package var wireValue: UInt32 {
-        switch self {
-        case .lines(let lines): min(UInt32(clamping: lines), .max - 1)
-        case .currentRun: .max
         }
     }
 }

@@ -1,10 +1,10 @@
-package import HoldfastAPI
-package import HoldfastCore
+import HoldfastAPI
+import HoldfastCore
 
 /// Merges the last lines of a job's output from all hosts, in the order of its runs.
 ///
 /// Confined to the loop of its `LogRelay`.
-package final class LogMerger {
+final class LogMerger {
     private struct Source {
         let host: HostName
         var readHandle: LogReadHandle?
@@ -34,7 +34,7 @@ package final class LogMerger {
     ///   - query: The total number of lines and the filter.
     ///   - token: Only the lines of runs with a higher token are sent.
     ///   - subscriber: Receives the merged output.
-    package init(
+    init(
         _ hosts: [HostName], unreachable: [HostName] = [], _ query: LogQuery,
         above token: Token = 0,
         _ subscriber: @escaping Subscriber<LogStreamEvent>
@@ -49,7 +49,7 @@ package final class LogMerger {
     /// Starts to read the log from all hosts.
     ///
     /// - Returns: A function that cancels the reads.
-    package func start(_ key: Key, _ relay: LogRelay) -> Cancellation {
+    func start(_ key: Key, _ relay: LogRelay) -> Cancellation {
         for host in self.unreachable {
             self.sink.add(.missing(host, why: "\(host) is unreachable")) { _ in }
         }

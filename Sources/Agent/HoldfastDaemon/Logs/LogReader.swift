@@ -103,6 +103,19 @@ final class LogReader {
         }
     }
 
+    /// Makes a new reader continue where another has stopped, or at the oldest output if that file is gone.
+    func resume(after cursor: LogChunk.Cursor) {
+        let numbers = (0..<LogFileSet.maxFiles).prefix { $0 == 0 || self.files.identity($0) != nil }
+        guard let number = numbers.first(where: { self.files.identity($0)?.inode == cursor.inode }),
+            let size = self.files.identity(number)?.byteCount, cursor.offset <= size
+        else {
+            self.truncatedRun = 0
+            return self.phase = .searching(lines: .max, bytes: .max)
+        }
+        let count = self.files.byteCount(through: number) - Int(cursor.offset)
+        self.phase = .searching(lines: .max, bytes: count)
+    }
+
     // MARK: - Backward search
 
     /// Searches one block of a file backward for the start position.
@@ -247,7 +260,9 @@ final class LogReader {
             self.advance(by: bytes.count)
         }
         self.isAtLineStart = bytes.last == 0x0A
-        return .read(LogChunk(bytes, run: run, lineCount: self.lineCount))
+        var chunk = LogChunk(bytes, run: run, lineCount: self.lineCount)
+        chunk.cursor = LogChunk.Cursor(inode: self.inode, offset: UInt64(self.offset))
+        return .read(chunk)
     }
 
     /// Prefixes lines with their timestamps and advances past them, until the result reaches

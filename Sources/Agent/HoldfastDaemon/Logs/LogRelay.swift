@@ -1,56 +1,28 @@
-package import HoldfastAPI
-package import HoldfastCore
-package import NIOCore
+import HoldfastAPI
+import HoldfastCore
+import HoldfastServer
+import NIOCore
 
 /// Reads job logs from any host: local logs from their files, and remote logs through the other
 /// host's agent.
 ///
 /// Reads are flow-controlled. Output that a reader has not consumed stays in the log files.
 /// Confined to its event loop.
-package final class LogRelay {
-    private let loop: any EventLoop
+final class LogRelay {
+    /// The number of bytes that a reader may have left unconsumed before its read pauses.
+    static let windowBytes = 32 * 1024
+    private static let maxMemberStreams = 256
+
     private let logs: LogCollector
     private let host: HostName
-    private let deliver: (LogRelayMessage, HostName) -> Void
-    /// The latest stream ID.
-    ///
-    /// It starts at a random value, because frames for an earlier agent may still arrive.
-    private var lastID = UInt64.random(in: 0..<(1 << 62))
-    /// The logs that this host is reading from other hosts.
-    private var incoming: [UInt64: IncomingLogStream] = [:]
-    /// The local logs that other hosts are reading.
-    private var outgoing: [OutgoingID: OutgoingLogStream] = [:]
+    private let members: MemberClient
+    /// The number of local logs that other hosts are reading.
+    private var memberStreamCount = 0
 
-    private struct OutgoingID: Hashable {
-        var host: HostName
-        var id: UInt64
-    }
-
-    /// How long another host may take to acknowledge a read request.
-    private static let acceptTimeout = TimeAmount.seconds(1)
-    /// How long another host may take to send the first chunk.
-    ///
-    /// It is also the polling interval of incoming streams.
-    private static let timeout = TimeAmount.seconds(5)
-    /// How long a remote reader may be silent before its stream is dropped.
-    private static let idleTimeout = TimeAmount.seconds(30)
-    private static let maxOutgoingStreams = 256
-
-    /// Creates the log relay of a host.
-    ///
-    /// - Parameters:
-    ///   - loop: The event loop on which all methods and subscribers are called.
-    ///   - logs: The collector of this host's logs.
-    ///   - host: The name of this host.
-    ///   - send: Sends a frame to the relay of another host. Delivery is not guaranteed.
-    package init(
-        loop: any EventLoop, logs: LogCollector, host: HostName,
-        send: @escaping (LogRelayMessage, HostName) -> Void
-    ) {
-        self.loop = loop
+    init(logs: LogCollector, host: HostName, members: MemberClient) {
         self.logs = logs
         self.host = host
-        self.deliver = send
+        self.members = members
     }
 
     /// Streams a job's log from one host.
@@ -63,128 +35,124 @@ package final class LogRelay {
     ///   - follow: Whether to continue with new output.
     ///   - subscriber: Called on the loop for each signal. It never receives a backlog.
     /// - Returns: A handle for flow control and cancellation.
-    package func read(
+    func read(
         _ key: Key, from source: HostName, _ start: LogStartPosition,
         _ filter: JobLogReadOptions = JobLogReadOptions(), follow: Bool,
         _ subscriber: @escaping Subscriber<LogChunk>
     ) -> LogReadHandle {
-        source == self.host
-            ? self.readLocal(key, start, filter, follow: follow, subscriber)
-            : self.readRemote(key, source, start, filter, follow: follow, subscriber)
+        let query = LocalLogQuery(start, filter, follows: follow)
+        return source == self.host
+            ? self.readLocal(key, query, subscriber)
+            : self.readRemote(key, source, query, subscriber)
     }
 
     private func readLocal(
-        _ key: Key, _ start: LogStartPosition, _ filter: JobLogReadOptions, follow: Bool,
-        _ subscriber: @escaping Subscriber<LogChunk>
+        _ key: Key, _ query: LocalLogQuery, _ subscriber: @escaping Subscriber<LogChunk>
     ) -> LogReadHandle {
-        let bound = NIOLoopBound(subscriber, eventLoop: self.loop)
-        let loop = self.loop
+        let loop = self.members.loop
+        let bound = NIOLoopBound(subscriber, eventLoop: loop)
         if let failure = self.logs.stallFailure {
             loop.execute { bound.value(.ended(failure)) }
             return LogReadHandle(didConsume: { _ in }, cancel: {})
         }
         subscriber(.opened)
         return self.logs.read(
-            key, start, filter, follow: follow, windowBytes: LogRelayMessage.windowBytes
-        ) {
-            chunk in
+            key, query.start, query.filter, follow: query.follows, windowBytes: Self.windowBytes
+        ) { chunk in
             loop.execute { bound.value(chunk.bytes.isEmpty ? .ended(nil) : .element(chunk)) }
         }
     }
 
     private func readRemote(
-        _ key: Key, _ source: HostName, _ start: LogStartPosition, _ filter: JobLogReadOptions,
-        follow: Bool,
+        _ key: Key, _ source: HostName, _ query: LocalLogQuery,
         _ subscriber: @escaping Subscriber<LogChunk>
     ) -> LogReadHandle {
-        self.lastID += 1
-        let id = self.lastID
-        let log = IncomingLogStream(
-            id: id, key, from: source, start, filter, follows: follow,
-            send: { [weak self] in self?.send($0, to: source) }, subscriber)
-        self.incoming[id] = log
-        self.schedulePoll(for: id)
-        self.loop.assumeIsolated().scheduleTask(in: Self.acceptTimeout) {
-            if self.incoming[id]?.failUnlessAccepted() == true { self.incoming[id] = nil }
+        var input = ByteBuffer()
+        var unconsumedBytes = 0
+        weak var flow: MemberExchange?
+        func account(_ count: Int) {
+            unconsumedBytes += count
+            flow?.isPaused = unconsumedBytes >= Self.windowBytes
         }
-        return LogReadHandle(
-            didConsume: { log.didConsume($0) },
-            cancel: { [weak self] in
-                guard self?.incoming.removeValue(forKey: id) != nil else { return }
-                self?.send(.cancel(id: id), to: source)
-            })
-    }
-
-    private func schedulePoll(for id: UInt64) {
-        let bound = NIOLoopBound(self, eventLoop: self.loop)
-        self.loop.scheduleTask(in: Self.timeout) {
-            guard let log = bound.value.incoming[id] else { return }
-            if log.poll() {
-                bound.value.incoming[id] = nil
-            } else {
-                bound.value.schedulePoll(for: id)
+        let exchange = self.members.start(.init(.localLog, key.text, encoding: query), on: source) {
+            switch $0 {
+            case .opened: subscriber(.opened)
+            case .bytes(let bytes):
+                input.discardReadBytes()
+                input.writeImmutableBuffer(bytes)
+                while let chunk = input.readLogChunk() {
+                    account(chunk.bytes.count)
+                    subscriber(.element(chunk))
+                }
+            case .ended(let failure):
+                subscriber(.ended(failure.map { Self.explain($0, key, source) }))
             }
         }
+        flow = exchange
+        return LogReadHandle(didConsume: { account(-$0) }, cancel: exchange.cancel)
     }
 
-    /// Handles a frame from the log relay of another host.
-    package func receive(_ frame: LogRelayMessage, from host: HostName) {
-        switch frame {
-        case .readLog(let id, let key, let lines, let follow, let filter):
-            self.serve(
-                OutgoingID(host: host, id: id), key, LogStartPosition(lines), filter, follow: follow
-            )
-        case .accepted(let id): self.incoming(id, host)?.isAccepted = true
-        case .chunk(let id, let offset, let part, let isLast):
-            guard let log = self.incoming(id, host) else { return }
-            if log.receive(part, at: offset, isLast: isLast) { self.incoming[id] = nil }
-        case .end(let id):
-            guard let log = self.incoming[id], log.host == host else { return }
-            if log.receiveEnd() { self.incoming[id] = nil }
-        case .windowUpdate(let id, let offset, let window, let retransmit):
-            guard let log = self.outgoing[OutgoingID(host: host, id: id)] else {
-                return self.send(.end(id: id), to: host)
+    private static func explain(_ failure: MemberClient.Failure, _ key: Key, _ host: HostName)
+        -> APIFailure
+    {
+        let why =
+            switch failure {
+            case .notSent(let why): why
+            case .unanswered: "the connection to \(host) was interrupted"
+            case .refused(let failure): "\(host): \(failure.why)"
             }
-            log.receive(offset: offset, window: window, retransmit: retransmit)
-        case .cancel(let id):
-            self.outgoing.removeValue(forKey: OutgoingID(host: host, id: id))?.cancel()
-        }
-    }
-
-    private func incoming(_ id: UInt64, _ host: HostName) -> IncomingLogStream? {
-        if let log = self.incoming[id], log.host == host { return log }
-        // The reader is gone, and the earlier cancellation did not reach the other host.
-        self.send(.cancel(id: id), to: host)
-        return nil
+        return APIFailure(
+            status: 503, summary: "cannot read the log of '\(key)'", why: why,
+            next: "try again later, or run 'holdfast logs' on \(host)", exit: .unavailable)
     }
 
     // MARK: - Serving other hosts
 
-    private func serve(
-        _ id: OutgoingID, _ key: Key, _ start: LogStartPosition, _ filter: JobLogReadOptions,
-        follow: Bool
-    ) {
-        for (id, log) in self.outgoing where log.lastReceived + Self.idleTimeout < .now() {
-            log.cancel()
-            self.outgoing[id] = nil
+    func register(withMemberRouter router: Router) {
+        router.handle(.localLog) { request in
+            guard self.memberStreamCount < Self.maxMemberStreams else {
+                throw Self.explain(.notSent(why: "too many log readers"), request[.key], self.host)
+            }
+            request.decode { query in
+                request.streamBytes { self.serve(request[.key], query, $0) }
+            }
         }
-        guard self.outgoing.count < Self.maxOutgoingStreams, self.outgoing[id] == nil else {
-            return self.send(.end(id: id.id), to: id.host)
-        }
-        let (bound, loop) = (NIOLoopBound(self, eventLoop: self.loop), self.loop)
-        let log = OutgoingLogStream(id: id.id) { [weak self] in self?.send($0, to: id.host) }
-        self.outgoing[id] = log
-        self.send(.accepted(id: id.id), to: id.host)
-        log.start(
-            self.logs.read(
-                key, start, filter, follow: follow, windowBytes: LogRelayMessage.windowBytes
-            ) {
-                chunk in
-                loop.execute { bound.value.outgoing[id]?.add(chunk) }
-            })
     }
 
-    private func send(_ frame: LogRelayMessage, to host: HostName) {
-        self.deliver(frame, host)
+    /// Streams encoded chunks, and reads more only when the connection has taken the earlier ones.
+    private func serve(_ key: Key, _ query: LocalLogQuery, _ send: @escaping Subscriber<[UInt8]>)
+        -> Cancellation
+    {
+        var handle: LogReadHandle?
+        var unsent = ByteBuffer()
+        var unsentOutputBytes = 0
+        var isPulling = false
+        func takeUnsent() -> [UInt8]? {
+            isPulling = unsentOutputBytes > 0
+            guard isPulling else { return nil }
+            handle?.didConsume(exchange(&unsentOutputBytes, with: 0))
+            return Array(buffer: exchange(&unsent, with: ByteBuffer()))
+        }
+        func finish() {
+            guard let handle = handle.take() else { return }
+            handle.cancel()
+            self.memberStreamCount -= 1
+        }
+        self.memberStreamCount += 1
+        handle = self.readLocal(key, query) { event in
+            switch event {
+            case .opened: send(.opened)
+            case .element(let chunk):
+                unsent.write(chunk)
+                unsentOutputBytes += chunk.bytes.count
+                if !exchange(&isPulling, with: true) { send(.backlog(takeUnsent)) }
+            case .backlog: break
+            case .ended(let failure):
+                finish()
+                if let rest = takeUnsent() { send(.element(rest)) }
+                send(.ended(failure))
+            }
+        }
+        return finish
     }
 }

@@ -50,8 +50,6 @@ final class JobPortProxyController {
     private var searches: [Key: (isActive: Bool, after: Token?)] = [:]
     /// The facts about this host on which all routes and listeners depend, as of the last update.
     private var role: (session: SessionID?, isVoter: Bool, isWitness: Bool) = (nil, false, false)
-    /// The hosts that were last passed to the proxy.
-    private var peers: [PeerInfo] = []
     private var listenErrorRounds: [HostName: Int] = [:]
     private var round = 0
     /// The timer of the next round, if rounds are being skipped.
@@ -84,7 +82,10 @@ final class JobPortProxyController {
     /// Starts the port proxy and the periodic rounds.
     ///
     /// The node client and the event loops retain this object.
-    func start(with listeners: Listeners, access: APIAuthorizationPolicy) {
+    func start(
+        with listeners: Listeners, access: APIAuthorizationPolicy,
+        serveAPI: @escaping @Sendable (_ socket: CInt) -> Void
+    ) {
         guard let security = self.context.hostInfo.security else { return }
         // Other users cannot list the sockets, whose names would reveal jobs.
         if mkdir(self.socketDirectory.path, 0o711) == 0 { chmod(self.socketDirectory.path, 0o711) }
@@ -95,6 +96,8 @@ final class JobPortProxyController {
             let proxy = PortProxy(host: host, security: security, loop: box.eventLoop) {
                 key in
                 this.eventLoop.execute { this.value.locateRun(of: key) }
+            } serveAPI: {
+                serveAPI($0)
             } socketBelongsToRun: { socket, processID in
                 APIClientIdentity.of(socket: socket).map {
                     ProcessAncestry.isListener($0.processID, userID: $0.userID, inRun: processID)
@@ -126,10 +129,6 @@ final class JobPortProxyController {
     }
 
     func observe(_ key: Key, _ now: KeyRecord) {
-        if now.job?.spec.plan.attachSecret != nil, now.holder?.session.host == self.node.host {
-            // The agent of the run's client is about to connect.
-            self.node.refresh { self.updatePeers() }
-        }
         if self.offered.contains(key) || self.ports[key] != nil { self.changedOffers.insert(key) }
         if now.holder?.session.host == self.node.host, now.job?.spec.port != nil {
             self.routed.insert(key)
@@ -213,10 +212,7 @@ final class JobPortProxyController {
         self.releaseEndedRuns()
         let isReportRound = self.round % Self.roundsPerReport == 0
         if isReportRound, self.node.cache.hosts.count > 1 {
-            self.node.refresh {
-                self.requestPortList()
-                self.updatePeers()
-            }
+            self.node.refresh { self.requestPortList() }
         }
         for (host, round) in self.listenErrorRounds
         where self.round - round > 3 * Self.roundsPerReport {
@@ -374,7 +370,6 @@ final class JobPortProxyController {
         }
         .map { ($0, cache.keys[$0]?.record.token ?? .max) }
         let offers = self.takeChangedOffers()
-        self.updatePeers()
         var leaseEnd = NIODeadline.distantPast
         if case .serving(_, let left?) = cache.health.status.session, !cache.health.status.isFenced
         {
@@ -391,33 +386,6 @@ final class JobPortProxyController {
         // Another key may get the port only once no route leads to it.
         applied.hop(to: self.node.loop).assumeIsolated().whenSuccess {
             for (key, token) in ended { self.runPorts.release(key, through: token) }
-        }
-    }
-
-    /// Tells the proxy which hosts it may exchange streams with.
-    private func updatePeers() {
-        let peers = self.node.reachableMembers.filter { !$0.isLeaving }.map(PeerInfo.init)
-        guard peers != exchange(&self.peers, with: peers) else { return }
-        self.portListeners.eventLoop.execute { [box = self.portListeners] in
-            box.value?.proxy.set(peers: peers)
-        }
-    }
-
-    /// Takes ownership of a connected socket, and connects it to the pipes of an attached run.
-    ///
-    /// `completion` receives whether the run has accepted the connection.
-    func connect(
-        _ descriptor: CInt, to run: PortProxy.AttachedRun, _ completion: @escaping (Bool) -> Void
-    ) {
-        self.node.refresh {
-            self.updatePeers()
-            self.portListeners.eventLoop.flatSubmit { [box = self.portListeners] in
-                guard let proxy = box.value?.proxy else {
-                    close(descriptor)
-                    return box.eventLoop.makeSucceededFuture(false)
-                }
-                return proxy.connect(descriptor, to: run)
-            }.hop(to: self.node.loop).assumeIsolated().whenSuccess(completion)
         }
     }
 

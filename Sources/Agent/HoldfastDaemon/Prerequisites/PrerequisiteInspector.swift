@@ -10,7 +10,7 @@ import SystemPackage
 ///
 /// It reports only what is certain to fail a launch. The checks may block.
 struct PrerequisiteInspector: Sendable {
-    typealias Problem = PrerequisiteMessage.Problem
+    typealias Problem = PrerequisiteQuery.Problem
 
     let policy: HostJobLaunchPolicy
     /// The guard's PID and containment, if they are known.
@@ -30,7 +30,7 @@ struct PrerequisiteInspector: Sendable {
                 .map { Problem(text: $0) } ?? self.agentProblem(with: prerequisite, rules, view)
             let text = problem?.text ?? ""
             problem?.text = String(
-                decoding: text.utf8.prefix(PrerequisiteMessage.problemBytes - 3), as: UTF8.self)
+                decoding: text.utf8.prefix(PrerequisiteQuery.problemBytes - 3), as: UTF8.self)
             return problem
         }
     }

@@ -9,7 +9,7 @@ import NIOCore
 ///
 /// Confined to the API loop.
 final class PrerequisiteResponder {
-    typealias Inspect = @Sendable ([Prerequisite]) -> [PrerequisiteMessage.Problem?]
+    typealias Inspect = @Sendable ([Prerequisite]) -> [PrerequisiteQuery.Problem?]
 
     /// The maximum number of groups in one query, and of groups that hang.
     private static let maxGroupCount = 64
@@ -30,13 +30,13 @@ final class PrerequisiteResponder {
     /// Checks prerequisites with `inspect`, and calls `completion` once.
     func answer(
         _ query: [Prerequisite], using inspect: @escaping Inspect,
-        _ completion: @escaping (PrerequisiteMessage.Answer) -> Void
+        _ completion: @escaping (PrerequisiteQuery.Answer) -> Void
     ) {
         let all = Self.groups(of: query)
         let groups = all.filter {
             self.hungGroups[$0.key] == nil && self.hungGroups.count < Self.maxGroupCount
         }
-        var answer = PrerequisiteMessage.Answer(isComplete: groups.count == all.count)
+        var answer = PrerequisiteQuery.Answer(isComplete: groups.count == all.count)
         guard !groups.isEmpty else { return completion(answer) }
         var (pending, hasTimedOut) = (Set(groups.keys), false)
         let timer = self.loop.assumeIsolated().scheduleTask(in: self.timeout) {

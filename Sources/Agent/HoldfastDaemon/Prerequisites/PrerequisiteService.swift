@@ -3,6 +3,7 @@ import HoldfastControllers
 import HoldfastCore
 import HoldfastNode
 import HoldfastRecords
+import HoldfastServer
 import HoldfastSpec
 import NIOCore
 
@@ -38,13 +39,11 @@ final class PrerequisiteService {
     private let responder: PrerequisiteResponder
     /// The latest and the previous round over the cluster's own jobs.
     private var rounds: (current: Round?, previous: Round?)
-    private let queries: PendingRequests<PrerequisiteMessage.Answer>
     private var node: APILoopNodeClient { self.context.node }
 
     init(_ context: APIServiceContext, policy: HostJobLaunchPolicy) {
         self.context = context
         self.policy = policy
-        self.queries = PendingRequests(on: context.node.loop)
         self.responder = PrerequisiteResponder(pool: context.node.blocking, loop: context.node.loop)
     }
 
@@ -82,14 +81,9 @@ final class PrerequisiteService {
         }
     }
 
-    func receive(_ message: PrerequisiteMessage, from host: HostName) {
-        switch message {
-        case .query(let id, let prerequisites):
-            self.answer(prerequisites) {
-                self.node.send(.prerequisites(.answer(id: id, $0)), to: host)
-            }
-        case .answer(let id, let answer):
-            self.queries.finish(id, from: host, with: answer)
+    func register(withMemberRouter router: Router) {
+        router.handle(.localPrerequisites) { request in
+            request.decode { self.answer($0) { request.reply(.success($0)) } }
         }
     }
 
@@ -153,24 +147,9 @@ final class PrerequisiteService {
             round.lastAnswer = .now()
             round.pendingHosts = Set(round.survey.questions.keys)
             for (host, questions) in round.survey.questions {
-                let known = self.questions(questions, knownTo: host)
-                self.ask(host, known[...], in: round, isComplete: known.count == questions.count)
+                self.ask(host, questions[...], in: round)
             }
             self.finishIfDone(round)
-        }
-    }
-
-    /// Leaves out the question for which an rc3 host would drop the whole query.
-    private func questions(_ questions: [Prerequisite], knownTo host: HostName) -> [Prerequisite] {
-        let release = self.node.cache.sessions[host]?.record.release ?? ""
-        guard host != self.node.host, !Version.isAtLeast(release, "1.0.0-rc4") else {
-            return questions
-        }
-        return questions.filter {
-            switch $0 {
-            case .networkState, .sharedFile: false
-            default: true
-            }
         }
     }
 
@@ -178,8 +157,9 @@ final class PrerequisiteService {
         _ host: HostName, _ remaining: ArraySlice<Prerequisite>, in round: Round,
         isComplete: Bool = true
     ) {
-        let page = PrerequisiteMessage.page(of: remaining)
-        self.query(host, page) { answer in
+        let query = PrerequisiteQuery(firstOf: remaining)
+        let page = query.prerequisites
+        self.send(query, to: host) { answer in
             if let answer {
                 round.lastAnswer = .now()
                 for (index, problem) in answer.problems where page.indices.contains(index) {
@@ -208,21 +188,24 @@ final class PrerequisiteService {
     // MARK: Queries
 
     /// Sends one page to a host, and passes `nil` to `completion` if no answer arrives in time.
-    private func query(
-        _ host: HostName, _ page: [Prerequisite],
-        _ completion: @escaping (PrerequisiteMessage.Answer?) -> Void
+    private func send(
+        _ query: PrerequisiteQuery, to host: HostName,
+        _ completion: @escaping (PrerequisiteQuery.Answer?) -> Void
     ) {
-        guard host != self.node.host else { return self.answer(page, completion) }
-        let id = self.queries.add(to: host, timeout: Self.pageTimeout, completion)
-        self.node.send(.prerequisites(.query(id: id, page)), to: host)
+        guard host != self.node.host else { return self.answer(query, completion) }
+        let request = EndpointRequest(.localPrerequisites, encoding: query)
+        self.node.members.send(request, to: host, within: Self.pageTimeout) {
+            completion(try? $0.get())
+        }
     }
 
     private func answer(
-        _ page: [Prerequisite], _ completion: @escaping (PrerequisiteMessage.Answer) -> Void
+        _ query: PrerequisiteQuery, _ completion: @escaping (PrerequisiteQuery.Answer) -> Void
     ) {
         let inspector = PrerequisiteInspector(
             policy: self.policy, guardProcessID: self.node.guardProcessID,
             containment: self.node.cache.health.status.containment)
-        self.responder.answer(page, using: { inspector.problems(with: $0) }, completion)
+        self.responder.answer(
+            query.prerequisites, using: { inspector.problems(with: $0) }, completion)
     }
 }

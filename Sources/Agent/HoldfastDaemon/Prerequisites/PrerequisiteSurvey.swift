@@ -6,7 +6,7 @@ import HoldfastSpec
 
 /// The prerequisites of a set of jobs, the hosts that need them, and those hosts' answers so far.
 struct PrerequisiteSurvey: Sendable {
-    typealias Problem = PrerequisiteMessage.Problem
+    typealias Problem = PrerequisiteQuery.Problem
 
     /// The properties of a job that decide how a missing prerequisite is reported.
     private struct Consumer: Hashable {

@@ -5,8 +5,8 @@ import HoldfastRecords
 /// A message that one agent sends to another through their nodes, which do not interpret it.
 ///
 /// The encoding is one byte for the kind, followed by the payload. Delivery is not guaranteed.
+/// A new request belongs in `AnyEndpoint.forMembers` instead.
 enum OpaquePeerMessage: Equatable {
-    case log(LogRelayMessage)
     /// An encoded message of the sequence state machine, which decodes it on its own loop.
     case sequence([UInt8])
     case audit(AuditBatch)
@@ -14,16 +14,16 @@ enum OpaquePeerMessage: Equatable {
     case deadlockProbe(DeadlockProbe)
     /// Asks the host to reject all of its requests that are waiting for this lock.
     case clearLockQueue(Key)
-    case control(RunControlMessage)
-    case prerequisites(PrerequisiteMessage)
     /// Asks a voter to store the problems of the sender, which cannot write to its own disk.
     case hostProblems([HostProblem])
     case space(SpaceMessage)
 
+    /// The numbers 1, 7 and 8 must stay unused, because hosts of 1.0.0-rc3 send them.
     private enum Kind: UInt8 {
-        case log = 1
-        case sequence, audit, port, deadlockProbe, clearLockQueue, control, prerequisites
-        case hostProblems, space
+        case sequence = 2
+        case audit, port, deadlockProbe, clearLockQueue
+        case hostProblems = 9
+        case space
     }
 
     /// The maximum size of a sequence message that is sent ahead of bulk data.
@@ -32,9 +32,6 @@ enum OpaquePeerMessage: Equatable {
     var bytes: [UInt8] {
         var out = ByteWriter()
         switch self {
-        case .log(let message):
-            out.write(Kind.log.rawValue)
-            message.write(to: &out)
         case .sequence(let payload): return [Kind.sequence.rawValue] + payload
         case .audit(let batch):
             out.write(Kind.audit.rawValue)
@@ -48,12 +45,6 @@ enum OpaquePeerMessage: Equatable {
         case .clearLockQueue(let key):
             out.write(Kind.clearLockQueue.rawValue)
             out.write(key.text)
-        case .control(let message):
-            out.write(Kind.control.rawValue)
-            message.write(to: &out)
-        case .prerequisites(let message):
-            out.write(Kind.prerequisites.rawValue)
-            message.write(to: &out)
         case .hostProblems(let problems):
             out.write(Kind.hostProblems.rawValue)
             out.write(list: problems) {
@@ -74,7 +65,6 @@ enum OpaquePeerMessage: Equatable {
         var input = ByteReader(bytes)
         guard let kind = Kind(rawValue: try input.byte()) else { throw .unknown }
         switch kind {
-        case .log: self = .log(try LogRelayMessage(reading: &input))
         case .sequence:
             self = .sequence(Array(bytes.dropFirst()))
             return
@@ -82,8 +72,6 @@ enum OpaquePeerMessage: Equatable {
         case .port: self = .port(try JobPortPeerMessage(reading: &input))
         case .deadlockProbe: self = .deadlockProbe(try DeadlockProbe(reading: &input))
         case .clearLockQueue: self = .clearLockQueue(try input.key())
-        case .control: self = .control(try RunControlMessage(reading: &input))
-        case .prerequisites: self = .prerequisites(try PrerequisiteMessage(reading: &input))
         case .hostProblems:
             self = .hostProblems(
                 try input.list(limit: ClusterAlerts.Problem.allCases.count, Self.problem))

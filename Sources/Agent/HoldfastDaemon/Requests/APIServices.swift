@@ -53,15 +53,14 @@ package final class APIServices {
     ///
     /// `policy` decides which users and groups an operator may choose for a job.
     func makeRouter(
-        policy: HostJobLaunchPolicy, prerequisites: PrerequisiteService,
-        ports: JobPortProxyController
+        policy: HostJobLaunchPolicy, prerequisites: PrerequisiteService
     ) -> Router {
         let router = Router(AnyEndpoint.all)
         self.jobs.register(with: router, self.admission, policy: policy)
         self.deployments.register(
             with: router, self.admission, policy: policy, prerequisites: prerequisites)
         self.control.register(with: router)
-        AttachService(self.cluster.context, ports).register(with: router)
+        AttachService(self.cluster.context).register(with: router)
         self.locks.register(with: router, self.admission)
         self.schedules.register(with: router, policy: policy)
         self.entries.register(with: router, self.admission)
@@ -71,6 +70,16 @@ package final class APIServices {
         self.recovery.register(with: router)
         self.queues.register(with: router, self.admission, policy: policy)
         AlertService(self.jobs).register(with: router)
+        return router
+    }
+
+    /// Returns a router for the requests of other members.
+    func makeMemberRouter(prerequisites: PrerequisiteService) -> Router {
+        let router = Router(AnyEndpoint.forMembers)
+        self.control.register(with: router)
+        self.control.usage.register(withMemberRouter: router)
+        self.cluster.node.logRelay.register(withMemberRouter: router)
+        prerequisites.register(withMemberRouter: router)
         return router
     }
 }

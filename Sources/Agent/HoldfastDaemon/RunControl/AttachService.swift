@@ -1,4 +1,3 @@
-import Glibc
 import HoldfastAPI
 import HoldfastCore
 import HoldfastNode
@@ -6,7 +5,6 @@ import HoldfastRecords
 import HoldfastServer
 import HoldfastTransport
 import NIOCore
-import NIOPosix
 
 /// Connects API clients to the pipes of attached runs, on this host or on another.
 ///
@@ -17,13 +15,9 @@ import NIOPosix
 final class AttachService {
     private typealias Request = APIRequest<Void, StreamedResponse<[UInt8]>>
 
-    /// The controller of the proxy that carries the streams.
-    private let ports: JobPortProxyController
     private let context: APIServiceContext
 
-    init(_ context: APIServiceContext, _ ports: JobPortProxyController) {
-        (self.context, self.ports) = (context, ports)
-    }
+    init(_ context: APIServiceContext) { self.context = context }
 
     /// Registers the handler.
     func register(with router: Router) {
@@ -39,7 +33,7 @@ final class AttachService {
     }
 
     private func locateRun(for request: Request, _ response: NodeResponse) throws(APIFailure)
-        -> PortProxy.AttachedRun
+        -> PortProxy.Destination
     {
         let key = request[.key]
         let summary = "cannot attach to '\(key)'"
@@ -66,14 +60,14 @@ final class AttachService {
                 next: request.access.permissionHint(for: request.peer, needing: .administer),
                 exit: .notPermitted)
         }
-        return PortProxy.AttachedRun(
-            host: holder.session.host, name: AttachSocketName(secret: secret, token: record.token),
+        return .attachedRun(
+            on: holder.session.host, name: AttachSocketName(secret: secret, token: record.token),
             processID: processID)
     }
 
-    private func connect(_ request: Request, to run: PortProxy.AttachedRun) {
+    private func connect(_ request: Request, to run: PortProxy.Destination) {
         let connectionID = request[.attachConnection]
-        self.openStream(to: run) { stream in
+        self.context.node.streams.open(run) { stream in
             guard let stream else {
                 return request.fail(
                     APIFailure(
@@ -90,35 +84,12 @@ final class AttachService {
     }
 
     /// Tells the runner that a client has gone, which it cannot tell from a restart of an agent.
-    private func reportHangUp(of connectionID: UInt64, to run: PortProxy.AttachedRun) {
-        self.openStream(to: run) { stream in
+    private func reportHangUp(of connectionID: UInt64, to run: PortProxy.Destination) {
+        self.context.node.streams.open(run) { stream in
             guard let stream else { return }
             let frame = AttachFrame.hangUp(connection: connectionID)
             stream.writeAndFlush(ByteBuffer(bytes: frame.bytes), promise: nil)
             stream.eventLoop.scheduleTask(in: .seconds(5)) { stream.close(promise: nil) }
-        }
-    }
-
-    /// Passes a channel that is connected to the runner to `completion`, or `nil` if that fails.
-    ///
-    /// The proxy has its own event loop, so a socket pair leads to it.
-    private func openStream(
-        to run: PortProxy.AttachedRun, _ completion: @escaping ((any Channel)?) -> Void
-    ) {
-        var ends: [CInt] = [-1, -1]
-        let type = CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue)
-        guard socketpair(AF_UNIX, type, 0, &ends) == 0 else {
-            return completion(nil)
-        }
-        let (local, loop) = (ends[0], self.context.node.loop)
-        self.ports.connect(ends[1], to: run) { isAccepted in
-            guard isAccepted else {
-                close(local)
-                return completion(nil)
-            }
-            ClientBootstrap(group: loop).withConnectedSocket(local).assumeIsolated().whenComplete {
-                completion(try? $0.get())
-            }
         }
     }
 }

@@ -7,31 +7,44 @@ import HoldfastServer
 
 /// Serves the API requests that act on a job's current run, such as a reload or a signal.
 ///
-/// Confined to the API loop.
+/// A request for a run on another host is forwarded there. Confined to the API loop.
 final class RunControlService {
-    /// An action that was performed, with the status of its run.
-    struct Outcome {
-        var result: RunControl.Result
-        var document: KeyDocument
+    /// A client's request for an action.
+    private struct Order<Response> {
+        var action: RunControlRelay.Action
+        /// The action in error messages, which completes "cannot … 'web'".
+        var verb: String
+        /// The same request for the host of the run.
+        var forwarded: EndpointRequest<Response>
+        /// Converts the guard's result and the status of the run to the response.
+        var present: (RunControl.Result, KeyDocument) -> Response
     }
 
     /// The default time to wait for the result.
     ///
     /// Clients time out after 30 s.
     private static let defaultTimeout = Duration.seconds(20)
+    /// How much longer than its own wait another host may take to respond.
+    private static let forwardingMargin = Duration.seconds(2)
     /// The HTTP status for an action that was attempted and failed.
     private static let failedStatus = 424
 
     let relay: RunControlRelay
+    let usage: RunUsageMeter
     private let context: APIServiceContext
 
     init(_ context: APIServiceContext) {
         self.context = context
         self.relay = RunControlRelay(context.node)
+        self.usage = RunUsageMeter(context.node)
     }
 
+    /// Registers the handlers, for clients or for other members.
     func register(with router: Router) {
-        router.handle(.reloadJob) { self.serve($0, .reload, "reload", auditedAs: "reload") }
+        router.handle(.reloadJob) {
+            let forwarded = EndpointRequest(.reloadJob, $0[.key].text)
+            self.serve($0, .reload, "reload", auditedAs: "reload", forwarded)
+        }
         router.handle(.signalJob) { request in
             let name = request[.signalName]
             guard let signal = SignalName.number(name.uppercased()) else {
@@ -41,78 +54,112 @@ final class RunControlService {
             }
             self.serve(
                 request, .control(.signal(signal)), "signal",
-                auditedAs: "signal \(SignalName.text(signal))")
+                auditedAs: "signal \(SignalName.text(signal))",
+                EndpointRequest(.signalJob, request[.key].text).with(.signalName, name))
         }
         router.handle(.freezeJob) {
-            self.serve($0, .freeze(max($0[.freezeDuration], .milliseconds(1))), "freeze")
+            let duration = max($0[.freezeDuration], .milliseconds(1))
+            let forwarded = EndpointRequest(.freezeJob, $0[.key].text)
+            self.serve($0, .freeze(duration), "freeze", forwarded.with(.freezeDuration, duration))
         }
-        router.handle(.thawJob) { self.serve($0, .thaw, "thaw") }
+        router.handle(.thawJob) {
+            self.serve($0, .thaw, "thaw", EndpointRequest(.thawJob, $0[.key].text))
+        }
     }
 
     /// Starts or ends a trial freeze (G23).
     private func serve(
-        _ request: APIRequest<Void, FreezeDocument>, _ control: RunControl, _ verb: String
+        _ request: APIRequest<Void, FreezeDocument>, _ control: RunControl, _ verb: String,
+        _ forwarded: EndpointRequest<FreezeDocument>
     ) {
-        let (key, token) = (request[.key], request[.runToken])
-        let reply = request.audited(verb, key: key, isAtomic: false)
-        self.perform(.control(control), on: key, token: token, verb: verb, wait: nil) { result in
-            reply(
-                result.map { outcome in
-                    guard case .frozen(let time?) = outcome.result else {
-                        return FreezeDocument(cpuSeconds: nil)
-                    }
-                    return FreezeDocument(cpuSeconds: Double(time) / 1e6)
-                })
+        let order = Order(action: .control(control), verb: verb, forwarded: forwarded) {
+            result, _ in
+            guard case .frozen(let time?) = result else { return FreezeDocument(cpuSeconds: nil) }
+            return FreezeDocument(cpuSeconds: Double(time) / 1e6)
         }
+        let reply = request.audited(verb, key: request[.key], isAtomic: false)
+        self.perform(order, for: request, timeout: Self.defaultTimeout, reply)
     }
 
     private func serve(
-        _ request: APIRequest<Void, KeyDocument>, _ action: RunControlMessage.Action,
-        _ verb: String, auditedAs name: String
+        _ request: APIRequest<Void, KeyDocument>, _ action: RunControlRelay.Action,
+        _ verb: String, auditedAs name: String, _ forwarded: EndpointRequest<KeyDocument>
     ) {
         let (key, auditor) = (request[.key], request.auditor)
         let reply = request.audited(name, key: key)
-        self.perform(action, on: key, token: request[.runToken], verb: verb, wait: request[.wait]) {
+        let timeout = request[.wait].flatMap { $0 > .zero ? $0 : nil } ?? Self.defaultTimeout
+        let order = Order(action: action, verb: verb, forwarded: forwarded.with(.wait, timeout)) {
+            $1
+        }
+        self.perform(order, for: request, timeout: timeout) {
             if case .failure(let failure) = $0, failure.status == Self.failedStatus {
                 auditor.record(AuditRecord(name, key: key, .failed))
             }
-            reply($0.map(\.document))
+            reply($0)
         }
     }
 
     /// Performs an action on a job's current run, wherever it runs.
     ///
-    /// - Parameters:
-    ///   - action: The action.
-    ///   - key: The job.
-    ///   - token: The token that the run must have, or `nil` for the current run.
-    ///   - verb: The action in error messages, which completes "cannot … 'web'".
-    ///   - wait: How long to wait for the result.
-    ///   - completion: Receives an error if the action was refused or failed, or if its result is
-    ///     unknown.
-    func perform(
-        _ action: RunControlMessage.Action, on key: Key, token: Token?, verb: String,
-        wait: Duration?, _ completion: @escaping ReplyHandler<Outcome>
+    /// `completion` receives an error if the action was refused or failed, or if its result is unknown.
+    private func perform<Response: Decodable>(
+        _ order: Order<Response>, for request: APIRequest<Void, Response>, timeout: Duration,
+        _ completion: @escaping ReplyHandler<Response>
     ) {
-        let summary = "cannot \(verb) '\(key)'"
+        let key = request[.key]
+        let summary = "cannot \(order.verb) '\(key)'"
         self.context.read(key, summary, { completion(.failure($0)) }) { record in
             guard let record, record.isInUse else {
                 return completion(.failure(self.context.unknownKey(key)))
             }
             let document = self.context.documentBuilder.describe(key, record, basis: .consistent)
-            if let failure = self.refusal(action, key, record, document, token, summary) {
+            if let failure = self.refusal(
+                order.action, key, record, document, request[.runToken], summary)
+            {
                 return completion(.failure(failure))
             }
-            let timeout = wait.flatMap { $0 > .zero ? $0 : nil } ?? Self.defaultTimeout
-            self.relay.send(action, to: key, record, timeout: timeout) { result in
-                completion(Self.outcome(result, document, summary, timeout))
+            guard let host = record.holder?.session.host, host != self.context.node.host,
+                !request.peer.isOtherHost
+            else {
+                return self.relay.send(order.action, to: key, record, timeout: timeout) { result in
+                    completion(
+                        Self.outcome(result, document, summary, timeout).map {
+                            order.present($0, document)
+                        })
+                }
+            }
+            let forwarded = order.forwarded.with(.runToken, record.token)
+            self.context.node.members.send(
+                forwarded, to: host, within: timeout + Self.forwardingMargin
+            ) {
+                completion($0.mapError { Self.failure($0, document, summary) })
             }
         }
     }
 
+    private static func failure(
+        _ failure: MemberClient.Failure, _ document: KeyDocument, _ summary: String
+    ) -> APIFailure {
+        switch failure {
+        case .refused(let failure): failure
+        case .unanswered: Self.outcomeUnknown(document, "has not responded")
+        case .notSent(let why):
+            APIFailure(
+                status: 503, summary: summary, why: "its host \(why)",
+                next: "check 'holdfast hosts', or run the command on that host; nothing was sent",
+                exit: .unavailable)
+        }
+    }
+
+    private static func outcomeUnknown(_ document: KeyDocument, _ event: String) -> APIFailure {
+        .outcomeUnknown(
+            "the outcome of the request is unknown", why: "\(document.host ?? "its host") \(event)",
+            checkWith: "holdfast logs \(shell: document.key)")
+    }
+
     /// Returns the reason not to send an action, as far as the job's record shows it.
     private func refusal(
-        _ action: RunControlMessage.Action, _ key: Key, _ record: KeyRecord,
+        _ action: RunControlRelay.Action, _ key: Key, _ record: KeyRecord,
         _ document: KeyDocument, _ token: Token?, _ summary: String
     ) -> APIFailure? {
         if let lock = record.lock {
@@ -169,22 +216,19 @@ final class RunControlService {
     private static func outcome(
         _ result: RunControl.Result?, _ document: KeyDocument, _ summary: String,
         _ timeout: Duration
-    ) -> Result<Outcome, APIFailure> {
+    ) -> Result<RunControl.Result, APIFailure> {
         let (name, host) = (document.key, document.host ?? "its host")
         switch result {
         case nil:
-            return .failure(
-                .outcomeUnknown(
-                    "the outcome of the request is unknown",
-                    why: "\(host) reported no result within \(DurationFormat.format(timeout))",
-                    checkWith: "holdfast logs \(shell: name)"))
+            let wait = DurationFormat.format(timeout)
+            return .failure(Self.outcomeUnknown(document, "reported no result within \(wait)"))
         case .refused(let refusal)?: return .failure(Self.failure(refusal, document, summary))
         case .failed(let reason)?:
             return .failure(
                 APIFailure(
                     status: Self.failedStatus, summary: "\(summary) on \(host)", why: reason,
                     next: "see 'holdfast logs \(shell: name)'", exit: .negative))
-        case let result?: return .success(Outcome(result: result, document: document))
+        case let result?: return .success(result)
         }
     }
 

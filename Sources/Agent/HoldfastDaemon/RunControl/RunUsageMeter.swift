@@ -1,7 +1,16 @@
+import HoldfastAPI
 import HoldfastCore
 import HoldfastLinux
 import HoldfastRecords
+import HoldfastServer
 import NIOCore
+
+/// The processor and memory use of a run at one moment.
+struct CurrentUsage: Codable, Equatable, Sendable {
+    /// The recent processor use, in thousandths of a core.
+    var millicores: UInt32
+    var memoryBytes: UInt64
+}
 
 /// Measures what a run uses now, on this host or on another.
 ///
@@ -14,7 +23,7 @@ final class RunUsageMeter {
         var usage: CurrentUsage?
     }
 
-    /// The maximum number of requests to other hosts, and of local runs that are being measured.
+    /// The maximum number of local runs that are being measured.
     private static let maxRequests = 64
     private static let timeout = Duration.seconds(1)
     /// How long a result is reused.
@@ -25,14 +34,12 @@ final class RunUsageMeter {
     private static let firstInterval = TimeAmount.milliseconds(200)
 
     private let node: APILoopNodeClient
-    private let requests: PendingRequests<CurrentUsage>
     /// The last sample of each local run, by the ID of its main process.
     private var samples: [Int32: Sample] = [:]
     private var waiters: [Int32: [(CurrentUsage?) -> Void]] = [:]
 
     init(_ node: APILoopNodeClient) {
         self.node = node
-        self.requests = PendingRequests(on: node.loop)
     }
 
     /// Calls `completion` with the usage of the run that `record` shows, or with `nil` if there is
@@ -43,25 +50,26 @@ final class RunUsageMeter {
         else { return completion(nil) }
         let host = holder.session.host
         guard host != self.node.host else { return self.measure(processID, completion) }
-        guard self.requests.count < Self.maxRequests,
-            !self.node.cache.isUnreachable(host, at: NodeDriver.now())
-        else { return completion(nil) }
-        let id = self.requests.add(to: host, timeout: Self.timeout, completion)
-        self.node.send(.control(.usageRequest(id: id, key)), to: host)
-    }
-
-    func receiveRequest(_ id: UInt64, for key: Key, from host: HostName) {
-        func respond(_ usage: CurrentUsage?) {
-            self.node.send(.control(.usage(id: id, usage)), to: host)
+        guard !self.node.cache.isUnreachable(host, at: NodeDriver.now()) else {
+            return completion(nil)
         }
-        guard let record = self.node.cache.keys[key]?.record,
-            record.holder?.session.host == self.node.host
-        else { return respond(nil) }
-        self.measure(key, record, respond)
+        self.node.members.send(
+            EndpointRequest(.localUsage, key.text), to: host, within: Self.timeout
+        ) {
+            completion(try? $0.get())
+        }
     }
 
-    func receive(_ usage: CurrentUsage?, for id: UInt64, from host: HostName) {
-        self.requests.finish(id, from: host, with: usage)
+    func register(withMemberRouter router: Router) {
+        router.handle(.localUsage) { request in
+            let key = request[.key]
+            guard let record = self.node.cache.keys[key]?.record,
+                record.holder?.session.host == self.node.host
+            else { throw APIFailure.unknownKey(key) }
+            self.measure(key, record) {
+                request.reply($0.map { .success($0) } ?? .failure(.unknownKey(key)))
+            }
+        }
     }
 
     private func measure(_ processID: Int32, _ completion: @escaping (CurrentUsage?) -> Void) {

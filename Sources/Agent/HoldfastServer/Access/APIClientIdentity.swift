@@ -28,6 +28,8 @@ package struct APIClientIdentity: Hashable, Sendable {
     ///
     /// Its user and groups then select grants, but give it no role and no ownership of jobs.
     package private(set) var isConfined = false
+    /// Whether the client is the agent of another member, which has authorized and audits the request.
+    package private(set) var isOtherHost = false
     /// The account to which the client's use of resources is charged, usually `userID`.
     package var quotaID: UInt32
 
@@ -60,6 +62,13 @@ package struct APIClientIdentity: Hashable, Sendable {
     package init(name: String, address: String, role: RemoteClientRole?) {
         self.init(userID: 0xF000_0000 | UInt32(StableHash.of(name) >> 40), groupID: .max)
         self.remote = Remote(name: name, address: address, role: role)
+    }
+
+    /// The identity of all other members of the cluster, whose quotas are those of the agent's user.
+    static var member: Self {
+        var member = Self(name: "another host", address: "the peer port", role: .administer)
+        (member.isOtherHost, member.quotaID) = (true, geteuid())
+        return member
     }
 
     /// The client's certificate name or user ID, for messages.

@@ -44,6 +44,8 @@ final class APIConnection {
     let peer: APIClientIdentity
     /// The status page if this connection serves it, or `nil` if it serves the API.
     let page: StatusPage?
+    /// The routes of a connection from another member.
+    private let memberRouter: Router?
     /// The channel handler, while it is in the channel's pipeline.
     private var gate: RequestPipeliningGate?
     private var phase = Phase.idle
@@ -86,7 +88,9 @@ final class APIConnection {
     /// Whether a flush is scheduled for the end of the current event loop iteration.
     private var isFlushScheduled = false
 
-    init(server: APIServer, peer: APIClientIdentity, page: StatusPage?) {
+    init(server: APIServer, peer: APIClientIdentity, page: StatusPage?, memberRouter: Router? = nil)
+    {
+        self.memberRouter = memberRouter
         self.server = server
         self.peer = peer
         self.page = page
@@ -227,6 +231,9 @@ final class APIConnection {
 
     private func routeAndAuthorize(_ head: RequestHead) throws(APIFailure) -> RoutedRequest {
         if let page = self.page { return try page.match(head) }
+        if let memberRouter {
+            return try memberRouter.match(method: head.method, target: head.target)
+        }
         let request = try self.server.route(self.isHead ? "GET" : head.method, head.target)
         do throws(APIFailure) {
             try self.server.access.check(request.endpoint.permission, for: self.peer)

@@ -8,6 +8,7 @@ extension APIRequest {
     /// It stays valid after the connection closes.
     package var auditor: Auditor {
         let (server, peer) = (self.server, self.peer)
+        guard !peer.isOtherHost else { return .disabled }
         return Auditor { [connection = self.connection, id = self.id] record in
             if record.outcome != .failed { connection.lastChangingRequest = id }
             guard record.category != .value || server.auditsValues else { return }

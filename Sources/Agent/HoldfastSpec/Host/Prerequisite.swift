@@ -2,7 +2,7 @@ internal import HoldfastCore
 package import HoldfastRecords
 
 /// Something that a job needs from every host that may run it.
-package enum Prerequisite: Hashable, Sendable {
+package enum Prerequisite: Codable, Hashable, Sendable {
     case user(String)
     case group(String)
     /// The host's permission to run jobs as this user and group, where `nil` is the default.

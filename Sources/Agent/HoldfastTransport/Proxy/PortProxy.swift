@@ -31,16 +31,20 @@ package final class PortProxy {
         package init(token: Token) { self.token = token }
     }
 
-    /// The location of the pipes of an attached run.
-    package struct AttachedRun: Sendable {
-        package var host: HostName
-        var name: AttachSocketName
-        /// A process of the run, by which its host verifies the listener.
-        var processID: Int32
+    /// The other end of a stream that this host's agent opens for itself.
+    package struct Destination: Sendable {
+        package let host: HostName
+        let frame: ProxyStreamFrame
 
-        package init(host: HostName, name: AttachSocketName, processID: Int32) {
-            (self.host, self.name, self.processID) = (host, name, processID)
+        /// Returns the pipes of an attached run, whose host verifies the listener by a process of the run.
+        package static func attachedRun(on host: HostName, name: AttachSocketName, processID: Int32)
+            -> Self
+        {
+            Self(host: host, frame: .attach(name, processID: processID))
         }
+
+        /// Returns the API that a host serves to members.
+        package static func api(of host: HostName) -> Self { Self(host: host, frame: .api) }
     }
 
     /// The clients that wait for one port of a job.
@@ -85,7 +89,7 @@ package final class PortProxy {
     private static let retryDelay = TimeAmount.milliseconds(20)
     /// How long the route to another host is kept without a client.
     private static let routeRetention = TimeAmount.seconds(10)
-    private static let attachTimeout = TimeAmount.seconds(10)
+    private static let openTimeout = TimeAmount.seconds(10)
     /// The places of the runners' sockets, for a guard that is root or has the agent's user.
     private static let runnerSocketDirectories = [0, geteuid()].flatMap {
         RunPlan.socketDirectories(
@@ -99,10 +103,11 @@ package final class PortProxy {
     private let host: HostName
     private let security: PeerTLSContext
     private let onDemand: (Key) -> Void
+    private let serveAPI: (_ socket: CInt) -> Void
     private let socketBelongsToRun: (_ socket: CInt, _ processID: Int32) -> Bool
     private var jobs: [Key: JobConnections] = [:]
-    /// The share of the memory pool that all attached runs use together.
-    private let attachShare = ProxyStreamResourceLimits.JobShare()
+    /// The share of the memory pool that all attached runs and requests use together.
+    private let agentShare = ProxyStreamResourceLimits.JobShare()
     private var peers: [HostName: PeerInfo] = [:]
     private var outboundLinks: [HostName: ProxyStreamMultiplexer] = [:]
     private var inboundLinks: [ProxyStreamMultiplexer] = []
@@ -119,12 +124,13 @@ package final class PortProxy {
     ///   - loop: The event loop on which all calls are made.
     ///   - onDemand: Called when a client starts to wait for a job that has no route, or its run has
     ///     refused a client.
+    ///   - serveAPI: Takes ownership of a socket that carries the requests of another member.
     ///   - socketBelongsToRun: Returns whether the given process, or one of its descendants, is
     ///     listening at the other end of a Unix socket.
     ///   - onMemoryFreed: Called a few seconds after the streams have freed a large amount of memory.
     package init(
         host: HostName, security: PeerTLSContext, loop: any EventLoop,
-        onDemand: @escaping (Key) -> Void,
+        onDemand: @escaping (Key) -> Void, serveAPI: @escaping (_ socket: CInt) -> Void,
         socketBelongsToRun: @escaping (_ socket: CInt, _ processID: Int32) -> Bool,
         onMemoryFreed: @escaping () -> Void
     ) {
@@ -132,6 +138,7 @@ package final class PortProxy {
         self.security = security
         self.loop = loop
         self.onDemand = onDemand
+        self.serveAPI = serveAPI
         self.socketBelongsToRun = socketBelongsToRun
         self.budget = ProxyStreamResourceLimits(loop: loop, onMemoryFreed: onMemoryFreed)
     }
@@ -275,32 +282,51 @@ package final class PortProxy {
         remote.handle(frame)
     }
 
-    /// Takes ownership of a connected socket, and connects it to the pipes of an attached run.
+    /// Opens a stream for this host's agent.
     ///
-    /// - Returns: Whether the run has accepted the connection. If not, the socket is closed.
-    package func connect(_ descriptor: CInt, to run: AttachedRun) -> EventLoopFuture<Bool> {
+    /// - Returns: A socket for the stream, which the caller must close, or `nil` if it was not accepted.
+    package func open(_ destination: Destination) -> EventLoopFuture<CInt?> {
         let client = ProxySocketEndpoint(budget: self.budget)
-        client.share = self.attachShare
-        let bound = NIOLoopBound((self, client), eventLoop: self.loop)
-        let promise = self.loop.makePromise(of: Bool.self)
-        ClientBootstrap(group: self.loop).channelInitializer { channel in
-            channel.eventLoop.makeCompletedFuture {
-                try bound.value.0.reserveDescriptor(for: channel)
-                try bound.value.1.attach(to: channel)
-            }
-        }.withConnectedSocket(descriptor).assumeIsolated().whenComplete { result in
-            guard case .success = result, !client.isClosed else { return promise.succeed(false) }
-            let timer = self.loop.assumeIsolated().scheduleTask(in: Self.attachTimeout) {
+        client.share = self.agentShare
+        let promise = self.loop.makePromise(of: CInt?.self)
+        self.makeSocketPair(for: client) { socket in
+            guard let socket else { return promise.succeed(nil) }
+            let timer = self.loop.assumeIsolated().scheduleTask(in: Self.openTimeout) {
                 client.reset()
             }
             client.onConnectResult = { isAccepted in
                 timer.cancel()
-                if isAccepted { client.open() } else { client.reset() }
-                promise.succeed(isAccepted)
+                if isAccepted {
+                    client.open()
+                } else {
+                    client.reset()
+                    close(socket)
+                }
+                promise.succeed(isAccepted ? socket : nil)
             }
-            self.request(.attach(run.name, processID: run.processID), on: run.host, for: client)
+            self.request(destination.frame, on: destination.host, for: client)
         }
         return promise.futureResult
+    }
+
+    /// Attaches an endpoint to one socket of a new pair, and passes the other one to `completion`.
+    func makeSocketPair(
+        for endpoint: ProxySocketEndpoint, _ completion: @escaping (_ socket: CInt?) -> Void
+    ) {
+        var ends: [CInt] = [-1, -1]
+        guard socketpair(AF_UNIX, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0, &ends) == 0
+        else { return completion(nil) }
+        let bound = NIOLoopBound((self, endpoint), eventLoop: self.loop)
+        ClientBootstrap(group: self.loop).channelInitializer { channel in
+            channel.eventLoop.makeCompletedFuture {
+                try bound.value.0.reserveDescriptor(for: channel, quarters: 3)
+                try bound.value.1.attach(to: channel)
+            }
+        }.withConnectedSocket(ends[0]).assumeIsolated().whenComplete { result in
+            if case .success = result, !endpoint.isClosed { return completion(ends[1]) }
+            close(ends[1])
+            completion(nil)
+        }
     }
 
     private func handleConnectResult(
@@ -347,9 +373,19 @@ package final class PortProxy {
             else { return client.handle(.reset) }
             // The lease is not checked. The stream belongs to one run, and a frozen run is silent.
             let endpoint = ProxySocketEndpoint(budget: self.budget)
-            (endpoint.isJob, endpoint.share) = (true, self.attachShare)
+            (endpoint.isJob, endpoint.share) = (true, self.agentShare)
             (endpoint.peer, client.peer) = (client, endpoint)
             self.connect(endpoint, to: address, ofRun: processID)
+        case .api:
+            let endpoint = ProxySocketEndpoint(budget: self.budget)
+            endpoint.share = self.agentShare
+            (endpoint.peer, client.peer) = (client, endpoint)
+            self.makeSocketPair(for: endpoint) { socket in
+                guard let socket else { return endpoint.reset() }
+                self.serveAPI(socket)
+                endpoint.peer?.handle(.accepted)
+                endpoint.open()
+            }
         default: client.handle(.reset)
         }
     }

@@ -133,7 +133,7 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
 
     func handle(_ frame: ProxyStreamFrame) {
         switch frame {
-        case .open, .attach: self.reset()
+        case .open, .attach, .api: self.reset()
         case .accepted: self.onConnectResult.take()?(true)
         case .data where self.isJob && self.hasRunEnded,
             .endOfStream where self.isJob && self.hasRunEnded:

@@ -2,13 +2,15 @@ internal import HoldfastCore
 internal import NIOCore
 
 /// A data or control message between the two endpoints of a proxied stream.
-enum ProxyStreamFrame: Equatable {
+enum ProxyStreamFrame: Equatable, Sendable {
     /// Requests a connection to the run of the given job that has the given fencing token.
     ///
     /// `port` is a key of `PortProxy.Route.targets`.
     case open(Key, Token, port: UInt16)
     /// Requests a connection to the pipes of an attached run that has the given process.
     case attach(AttachSocketName, processID: Int32)
+    /// Requests a connection to the API that the other host serves to members.
+    case api
     /// The job has accepted the connection.
     ///
     /// No client data is sent before this frame.
@@ -55,15 +57,9 @@ extension ByteBuffer {
     mutating func write(_ frame: ProxyStreamFrame, of stream: UInt64) {
         let (kind, content): (UInt8, ByteBuffer) =
             switch frame {
-            case .open(let key, let token, let port):
-                (
-                    1,
-                    ByteBuffer(
-                        bytes: Array(buffer: ByteBuffer(integer: token))
-                            + Array(buffer: ByteBuffer(integer: port)) + [
-                                UInt8(key.text.utf8.count)
-                            ] + Array(key.text.utf8))
-                )
+            case .open(let key, let token, let port): (1, Self.opening(key.text, token, port))
+            // No run has the token 0. An unknown kind would make a host close all streams of the link.
+            case .api: (1, Self.opening("api", 0, 0))
             case .accepted: (2, ByteBuffer())
             case .data(let bytes): (3, bytes)
             case .grantCredit(let count): (4, ByteBuffer(integer: UInt32(count)))
@@ -82,6 +78,13 @@ extension ByteBuffer {
         self.reserveCapacity(minimumWritableBytes: Self.headerBytes + content.readableBytes)
         self.writeMultipleIntegers(kind, stream, UInt32(content.readableBytes))
         self.writeImmutableBuffer(content)
+    }
+
+    private static func opening(_ name: String, _ token: Token, _ port: UInt16) -> ByteBuffer {
+        var content = ByteBuffer()
+        content.writeMultipleIntegers(token, port, UInt8(name.utf8.count))
+        content.writeString(name)
+        return content
     }
 }
 
@@ -142,7 +145,7 @@ struct ProxyStreamFrameDecoder {
                     as: (Token, UInt16, UInt8).self),
                 let key = try? Key(content.readString(length: Int(length)) ?? "")
             else { throw .badText }
-            return .open(key, token, port: port)
+            return token == 0 ? .api : .open(key, token, port: port)
         case 2: return .accepted
         case 4, 7:
             guard let count = content.readInteger(as: UInt32.self) else { throw .truncated }

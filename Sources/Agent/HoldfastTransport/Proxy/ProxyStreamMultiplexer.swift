@@ -146,7 +146,7 @@ final class ProxyStreamMultiplexer: ChannelInboundHandler {
 
     private func receive(_ frame: ProxyStreamFrame, _ streamID: UInt64) {
         switch frame {
-        case .open, .attach:
+        case .open, .attach, .api:
             guard let onOpen, self.streams[streamID] == nil else { return self.close() }
             let endpoint = RemoteEndpoint(self, streamID)
             self.streams[streamID] = endpoint

@@ -13,7 +13,8 @@ package struct PrerequisiteReport: Codable, Hashable, Sendable {
     package var uncheckedNotice: String? {
         guard !self.uncheckedHosts.isEmpty else { return nil }
         return "\(self.uncheckedHosts.joined(separator: ", ")) did not finish checking the "
-            + "programs, users and directories of jobs. If this persists, a file system may hang"
+            + "programs, users and directories of jobs. If this persists, a file system may hang, "
+            + "or an upgrade is incomplete"
     }
 
     enum CodingKeys: String, CodingKey {

@@ -2,7 +2,6 @@ import HoldfastControllers
 import HoldfastCore
 import HoldfastNode
 import HoldfastRecords
-import HoldfastSpec
 import TestSupport
 import Testing
 
@@ -16,14 +15,12 @@ struct OpaquePeerMessageTests {
     func roundTrips() throws {
         let key = try Key("job")
         let messages: [OpaquePeerMessage] = [
-            .log(.end(id: 2)), .sequence([1, 2, 3]),
+            .sequence([1, 2, 3]),
             .audit(AuditBatch(entries: [.init(key: key, text: "stop", isData: false)])),
             .port(.listRequest(2)), .port(.locationRequest(key)),
             .port(.location(key, 2, try HostName("h1"))),
             .deadlockProbe(.init(from: .init(key: key, token: 2))),
-            .clearLockQueue(key), .control(.request(id: 9, key, 2, .reload)),
-            .control(.request(id: 9, key, 2, .control(.signal(10)))),
-            .control(.response(id: 9, .failed("exited 1"))),
+            .clearLockQueue(key),
             .hostProblems([HostProblem(.diskFull, "full")]), .space(.shortage(nil)),
             .space(.shortage(.init(isCritical: true, isInStore: false))),
             .space(
@@ -33,34 +30,20 @@ struct OpaquePeerMessageTests {
             .space(.answer(id: 1, bytes: 9)),
         ]
         #expect(
-            messages.map(\.bytes.first) == [1, 2, 3, 4, 4, 4, 5, 6, 7, 7, 7, 9, 10, 10, 10, 10])
+            messages.map(\.bytes.first) == [2, 3, 4, 4, 4, 5, 6, 9, 10, 10, 10, 10])
         for message in messages {
             #expect(try OpaquePeerMessage(bytes: message.bytes) == message)
-            if message != messages[1] {
+            if message != messages[0] {
                 #expect(
                     try OpaquePeerMessage(bytes: message.bytes + LaterFields.ignorable) == message)
             }
-            #expect(OpaquePeerMessage.isSequence(message.bytes) == (message == messages[1]))
-            #expect(OpaquePeerMessage.isUrgent(message.bytes) == (message == messages[1]))
+            #expect(OpaquePeerMessage.isSequence(message.bytes) == (message == messages[0]))
+            #expect(OpaquePeerMessage.isUrgent(message.bytes) == (message == messages[0]))
         }
         let port = PublishedPort(port: JobPort(.socket(ByteEqualString("/s"))), user: "app")
-        let prerequisites: [Prerequisite] = [
-            .user("a"), .group("b"), .account(user: nil, group: "c"), .variable("A="),
-            .directory("/d"),
-            .program("e", searchPath: "bin", directory: "/f"), .scriptProgram("/g"), .file("/h"),
-            .controller("cpu"),
-        ]
         let others: [OpaquePeerMessage] = [
-            .log(.readLog(id: 1, key, lines: 2, follow: true)), .log(.accepted(id: 1)),
-            .log(.cancel(id: 1)),
-            .log(.chunk(id: 1, offset: 2, LogChunk([3], run: 4, lineCount: 5), isLast: true)),
-            .log(.windowUpdate(id: 1, offset: 2, window: 3, retransmit: true)),
             .port(.list([key: port])), .port(.listenErrors([key: "in use"], omitted: 2)),
-            .space(.storeMissing), .prerequisites(.query(id: 1, prerequisites)),
-            .prerequisites(
-                .answer(
-                    id: 2,
-                    .init(problems: [3: .init(text: "no", isForbidden: true)], isComplete: false))),
+            .space(.storeMissing),
         ]
         // These messages have no version of their own.
         let envelope = Envelope(
@@ -74,17 +57,8 @@ struct OpaquePeerMessageTests {
 
     @Test("An empty message, an unknown kind and trailing bytes are rejected")
     func malformed() {
-        for bytes in [[], [0], [99], OpaquePeerMessage.log(.end(id: 2)).bytes + [0]] {
+        for bytes in [[], [0], [99], OpaquePeerMessage.space(.storeMissing).bytes + [0]] {
             #expect(throws: WireFormatError.self) { try OpaquePeerMessage(bytes: bytes) }
-        }
-    }
-
-    @Test("Another host cannot name the command that runs inside a job")
-    func commandIsRejected() throws {
-        let request = RunControlMessage.request(
-            id: 9, try Key("job"), 2, .control(.command(["/bin/sh"])))
-        #expect(throws: WireFormatError.self) {
-            try OpaquePeerMessage(bytes: OpaquePeerMessage.control(request).bytes)
         }
     }
 

@@ -2,6 +2,8 @@ import Glibc
 import HoldfastAPI
 import HoldfastAPISupport
 import HoldfastCore
+import HoldfastJSON
+import HoldfastJSONEncoder
 import HoldfastLinux
 import HoldfastRecords
 import HoldfastSpec
@@ -144,8 +146,8 @@ struct PrerequisiteTests {
                     pool: BlockingWorkPool(loop: loop), loop: loop, timeout: .milliseconds(700)),
                 eventLoop: loop)
         }.get()
-        func ask() async throws -> PrerequisiteMessage.Answer {
-            let promise = loop.makePromise(of: PrerequisiteMessage.Answer.self)
+        func ask() async throws -> PrerequisiteQuery.Answer {
+            let promise = loop.makePromise(of: PrerequisiteQuery.Answer.self)
             loop.execute {
                 responder.value.answer(
                     [.file("/mnt/nfs/a"), .file("/mnt/nfs/b"), .file("/opt/x")],
@@ -160,7 +162,7 @@ struct PrerequisiteTests {
             }
             return try await promise.futureResult.get()
         }
-        func waitFor(_ condition: (PrerequisiteMessage.Answer) -> Bool) async throws {
+        func waitFor(_ condition: (PrerequisiteQuery.Answer) -> Bool) async throws {
             for _ in 0..<500 {
                 if condition(try await ask()) { return }
                 try await Task.sleep(for: .milliseconds(20))
@@ -173,20 +175,23 @@ struct PrerequisiteTests {
         try await waitFor { $0.isComplete && $0.problems.count == 3 }
     }
 
-    @Test("Messages survive a round trip, and a query fits in a frame")
+    @Test("Messages survive a round trip, and a query fits in a request")
     func messages() throws {
         let all: [Prerequisite] = [
             .user("a"), .group("b"), .account(user: nil, group: "c"), .variable("A="),
             .directory("/d"), .program("e", searchPath: "bin", directory: "/f"),
             .scriptProgram("/g"), .file("/h"), .controller("cpu"),
         ]
-        let answer = PrerequisiteMessage.Answer(
+        let answer = PrerequisiteQuery.Answer(
             problems: [3: .init(text: "no", isForbidden: true)], isComplete: false)
-        for message in [PrerequisiteMessage.query(id: 1, all), .answer(id: 2, answer)] {
-            let wrapped = OpaquePeerMessage.prerequisites(message)
-            #expect(try OpaquePeerMessage(bytes: wrapped.bytes) == wrapped)
-        }
-        let long = Prerequisite.file(String(repeating: "x", count: 90_000))
-        #expect(PrerequisiteMessage.page(of: Array(repeating: long, count: 50)[...]).count == 3)
+        let query = try JSON.encode(PrerequisiteQuery(firstOf: all[...]))
+        #expect(
+            try JSON.decode(PrerequisiteQuery.self, from: query, isStrict: true).prerequisites
+                == all)
+        #expect(try JSON.decode(PrerequisiteQuery.Answer.self, from: JSON.encode(answer)) == answer)
+        let long = Prerequisite.file(String(repeating: "\u{1}", count: 90_000))
+        let page = PrerequisiteQuery(firstOf: Array(repeating: long, count: 50)[...])
+        #expect(page.prerequisites.count == 3)
+        #expect(try JSON.encode(page).count < AnyEndpoint.localPrerequisites.maxBodyBytes)
     }
 }

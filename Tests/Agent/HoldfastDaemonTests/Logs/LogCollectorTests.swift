@@ -118,13 +118,6 @@ struct LogCollectorTests {
         try logs.shutDown()
     }
 
-    @Test("Start positions survive encoding, and older hosts read them as the whole log")
-    func startPositionEncoding() {
-        #expect(LogStartPosition(LogStartPosition.currentRun.wireValue) == .currentRun)
-        #expect(LogStartPosition(LogStartPosition.lines(7).wireValue) == .lines(7))
-        #expect(LogStartPosition.lines(.max).wireValue == UInt32.max - 1)
-    }
-
     @Test("The collector does not follow a symbolic link at the path of a log file")
     func symbolicLink() throws {
         let directory = try TemporaryTestDirectory.make("log-test")
