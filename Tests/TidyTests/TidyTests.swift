@@ -191,7 +191,7 @@ struct TidyTests {
         let types = [
             "APILoopNodeClient", "ClusterCache", "Service", "ControllerDriver",
             "ControllerManager",
-            "JobPortProxyController",
+            "KeyRouter", "JobPortOffers",
             "AdvertisedAddressManager", "SystemdConnection", "DocumentBuilder", "LogRelay",
         ]
         for (number, _) in types.flatMap(file.code) {

@@ -18,7 +18,7 @@ import NIOPosix
 import SystemPackage
 
 /// The agent's components that are confined to the API loop: the node client, the API server and
-/// the port controller.
+/// its services.
 package final class APILoopState {
     let node: APILoopNodeClient
     package let server: APIServer
@@ -26,7 +26,6 @@ package final class APILoopState {
     package let space: SpaceMonitor
     private let statusPage: (address: PeerAddress, content: StatusPage)?
     private let remoteAPI: HostConfiguration.RemoteAPI?
-    private let ports: JobPortProxyController
     package let services: APIServices
     private let processes: BoundProcessWatcher
     private let numbers: HostSequenceNumberController
@@ -49,7 +48,7 @@ package final class APILoopState {
         self.node = node
         let processes = BoundProcessWatcher(node: node, logger: logger)
         let service = APIServices(
-            node: node, hostInfo: hostInfo, sequences: sequences,
+            node: node, hostInfo: hostInfo, configuration: configuration, sequences: sequences,
             processes: processes,
             restart: AgentReexec(directory: configuration.dataDirectory) { [loop = node.loop] in
                 // Delay the re-exec so that the API response is sent first.
@@ -66,10 +65,6 @@ package final class APILoopState {
         FloatingAddressController(node: node, configuration)
         self.problems = HostProblemReporter(service.cluster)
         self.problems.start()
-        let ports = JobPortProxyController(
-            APIServiceContext(node: node, hostInfo: hostInfo), service.jobs.locator, configuration,
-            node.portListeners)
-        self.ports = ports
         let audit = AuditTrail(node: node)
         let policy = HostJobLaunchPolicy(configuration, agentUserID: getuid())
         let prerequisites = PrerequisiteService(
@@ -127,10 +122,16 @@ package final class APILoopState {
     package func receive(_ notification: NodeNotification) {
         self.node.receive(notification)
         switch notification {
-        case .learned(let update): self.observe(update)
+        case .learned(let update):
+            self.observe(update)
+            self.services.routing.observe(update)
         case .missedChanges: self.services.entries.log.appendGap()
         case .diskFull: self.problems.reportFullDisk()
         case .guardProcess: self.onFirstGuard.take()?()
+        case .guardRuns(let runs):
+            let pairs = runs.compactMap { run in (try? Key(run.key)).map { ($0, run.token) } }
+            self.services.routing.receive(.guardHasRuns(Dictionary(pairs, uniquingKeysWith: max)))
+        case .disconnected: self.services.routing.receive(.hostDisconnected)
         case .lock(let id, let update): self.services.locks.handle(update, for: id)
         case .relayed(let bytes, let host):
             if let message = try? OpaquePeerMessage(bytes: bytes) {
@@ -150,12 +151,12 @@ package final class APILoopState {
             self.services.control.relay.finish(request, with: result)
         case .watchProcess(let process): self.processes.startWatching(process)
         case .addressNeeded(let launch): self.node.reserveAddresses(for: launch)
-        case .portNeeded(let launch): self.ports.launch(launch)
+        case .portNeeded(let launch): self.services.routing.launch(launch)
         case .numberNeeded(let launch, let number): self.numbers.assign(number, for: launch)
         // These concern only the node client.
         case .collected, .scheduled, .health, .response, .loopLag, .disk, .guardPrivileges,
             .refreshed, .event,
-            .disconnected, .readZone:
+            .readZone:
             break
         }
     }
@@ -169,15 +170,13 @@ package final class APILoopState {
             }
             self.services.queues.waiters.observe(entry, now.record)
             self.services.queues.verifier.observe(entry, before: before, now.record)
-        case .key(let key, _, let now):
-            self.services.jobs.waiters.reevaluate(key)
-            self.ports.observe(key, now.record)
+        case .key(let key, _, _): self.services.jobs.waiters.reevaluate(key)
         case .unreadable(let register):
+            if let key = register.jobKey { self.services.jobs.waiters.reevaluate(key) }
             if EntryID(register)?.bucket.isInternal == false {
                 self.services.entries.log.appendGap()
             }
-        case .session(let host, let before, let now):
-            self.ports.observe(host, before: before, now.record)
+        case .session: self.services.jobs.waiters.reevaluateAll()
         case .host, .nextConfiguration: break
         }
     }
@@ -185,7 +184,7 @@ package final class APILoopState {
     private func receive(_ message: OpaquePeerMessage, from host: HostName) {
         switch message {
         case .audit(let batch): self.audit.receive(batch, from: host)
-        case .port(let message): self.ports.receive(message, from: host)
+        case .port(let message): self.services.routing.receive(message, from: host)
         case .deadlockProbe(let probe): self.services.locks.handle(probe)
         case .clearLockQueue(let key): self.services.locks.rejectWaiters(for: key)
         case .hostProblems(let list): self.problems.receive(list, from: host)
@@ -211,12 +210,11 @@ extension APILoopState {
             // Job ports start last. By now no other agent has these sockets, and the host's own
             // addresses are bound.
             let this = NIOLoopBound(self, eventLoop: self.node.loop)
-            self.ports.start(with: listeners, access: self.server.access) { socket in
+            self.services.routing.start(with: listeners, access: self.server.access) { socket in
                 this.eventLoop.execute {
                     this.value.server.serveMember(on: socket, with: this.value.memberRouter)
                 }
             }
-            self.node.streams.updatePeers()
             self.reportHandshakeFloods()
             return .andAllSucceed([page, remote].compactMap(\.self), on: self.node.loop)
         }.nonisolated()

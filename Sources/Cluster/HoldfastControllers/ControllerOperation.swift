@@ -26,8 +26,8 @@ package enum ControllerOperation: Sendable {
     case reportProblems(HostName, [HostProblem])
     /// Binds floating addresses to a run that holds its key (C31).
     case reserveAddresses([IPPrefix], for: EntryBoundKeyHolding)
-    /// Finds or starts the run of a key for a caller, with the token of its last pending answer.
-    case locate(Key, after: Token?)
+    /// Finds or starts the run of a key for a caller.
+    case locate(Key, KeyQuestion)
     /// Takes a host out of the cluster (M22).
     ///
     /// `revocation` has 16 random bytes. `isRemoved` says whether a member has reported the removal of this host.

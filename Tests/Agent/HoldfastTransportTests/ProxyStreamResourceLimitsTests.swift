@@ -31,7 +31,7 @@ struct ProxyStreamResourceLimitsTests {
             let address = try SocketAddress(ipAddress: "127.0.0.1", port: Int(self.number))
             self.listeners = try loop.submit {
                 let proxy = PortProxy(
-                    host: host, security: security, loop: loop, onDemand: { _ in },
+                    host: host, security: security, loop: loop, report: { _ in },
                     serveAPI: { close($0) },
                     socketBelongsToRun: { _, _ in true }, onMemoryFreed: onMemoryFreed)
                 var route = PortProxy.Route(token: 1)

@@ -946,6 +946,10 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c39StreamNamesRun
     /// A run that is stopped as idle still accepts streams.
     case c39IdleRunIsClosed
+    /// A run's port is freed while the run is alive.
+    case c39PortOutlastsRun
+    /// Each voter starts the new keys of its own callers.
+    case c38OneVoterCountsKeys
     /// A host launches a key with the copy of the template that a voter had cached.
     case c38TemplateIsReadAfterClaim
     /// A failed key restarts without a caller.

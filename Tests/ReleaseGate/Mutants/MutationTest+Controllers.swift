@@ -21,6 +21,8 @@ extension MutationTest {
         Self.randomized(.controllers, .c24TaskIsReportedOnce, violates: [.alerts]),
         Self.randomized(.templates, .c39StreamNamesRun, violates: [.streamsAreSpared]),
         Self.randomized(.templates, .c39IdleRunIsClosed, violates: [.streamsAreSpared]),
+        Self.randomized(.templates, .c39PortOutlastsRun, violates: [.portsAreExclusive]),
+        Self.randomized(.templates, .c38OneVoterCountsKeys, violates: [.keysStayWithinLimit]),
         Self.randomized(.templates, .c23RunObeysStop, violates: [.stoppedKeysStayDown]),
         Self.randomized(
             .templates, .c38TemplateIsReadAfterClaim,

@@ -264,6 +264,7 @@ package struct Simulation: Sendable {
             }
         case .reportArrives(let host, let report, let connection):
             if self.hosts[host].connection == connection {
+                self.notifyRouter(of: report, on: host)
                 self.deliverToAgent(host, .guardReported(report))
             }
         case .guardStarts(let host): self.startGuard(host)

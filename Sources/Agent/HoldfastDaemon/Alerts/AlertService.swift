@@ -224,7 +224,7 @@ final class AlertService {
                 auditor.record("alert test" + (isRecovery ? " --recovery" : ""), of: key, response)
                 self.jobs.completeChange(
                     delivery, response, "run", wait: wait,
-                    until: { $0.last != nil && $0.phase == .finished }, completion)
+                    until: { $0.record?.lastOutcome != nil && $0.phase == .finished }, completion)
             }
         }
     }

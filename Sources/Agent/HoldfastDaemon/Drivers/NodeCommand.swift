@@ -69,6 +69,8 @@ package indirect enum NodeNotification: Sendable {
     case guardPrivileges(String?)
     /// The PID of the guard that has just connected.
     case guardProcess(Int32?)
+    /// The runs that the guard has when it connects.
+    case guardRuns([RunID])
     case refreshed(UInt64)
     case event(ClusterEventLogEntry, at: WallTime)
     case lock(LockID, LockUpdate)
@@ -88,7 +90,7 @@ package indirect enum NodeNotification: Sendable {
     case controlled(request: UInt64, RunControl.Result)
     case watchProcess(ProcessIdentity)
     case readZone(String)
-    /// A launch needs a TCP port for its process to listen on.
+    /// A launch has a port or a socket for its process to listen on.
     case portNeeded(PendingLaunch)
     /// A launch waits for the reservation of its floating address.
     case addressNeeded(PendingLaunch)

@@ -486,7 +486,8 @@ package final class NodeDriver {
     /// Must be called on the lease loop, in the order of the reports.
     package func guardReported(_ report: GuardReport, logPipe: OwnedDescriptor?) {
         self.collectLog(of: report, logPipe)
-        if case .hello = report {
+        if case .hello(let hello) = report {
+            self.notify(.guardRuns(hello.runs.map(\.name)))
             self.stuckKeys = []
             self.notify(.guardProcess(self.guardChannel?.processID))
         }
@@ -521,7 +522,7 @@ package final class NodeDriver {
     }
 
     private func assignPorts(to launch: PendingLaunch) {
-        guard launch.spec.port?.tcpPorts.isEmpty == false else { return self.resume(with: launch) }
+        guard launch.spec.port != nil else { return self.resume(with: launch) }
         self.notify(.portNeeded(launch))
     }
 

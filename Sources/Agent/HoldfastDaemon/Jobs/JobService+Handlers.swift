@@ -165,10 +165,12 @@ extension JobService {
                 admission.admit(
                     .jobs([key], in: self.node.cache), for: request, else: "cannot run '\(key)'"
                 ) {
-                    request.cancelOnDisconnect(
-                        self.run(
-                            key, job, wait: request[.wait], requiresReady: requiresReady,
-                            auditor: request.auditor, self.reply(to: request)))
+                    let reply = CancellableReply(self.reply(to: request))
+                    var operation = RunOperation(key, wait: request[.wait], by: self, reply)
+                    operation.requiresReady = requiresReady
+                    operation.auditor = request.auditor
+                    operation.run(job)
+                    request.cancelOnDisconnect(reply.cancel)
                 }
             }
         }

@@ -48,7 +48,9 @@ extension JobService {
             }
             self.completeChange(
                 key, response, "move", wait: wait,
-                until: { [token] in $0.hasSettled(afterMoveOf: token, to: host.text) }, completion)
+                until: { [token] in
+                    self.waiters.describe(key, $0).hasSettled(afterMoveOf: token, to: host.text)
+                }, completion)
         }
     }
 

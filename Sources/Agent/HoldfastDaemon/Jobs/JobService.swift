@@ -25,13 +25,13 @@ final class JobService {
 
     let context: APIServiceContext
     let waiters: KeyStateWaiters
-    let locator: KeyLocator
+    let routing: KeyRouterDriver
     var node: APILoopNodeClient { self.context.node }
 
-    init(_ context: APIServiceContext, _ waiters: KeyStateWaiters) {
+    init(_ context: APIServiceContext, _ waiters: KeyStateWaiters, _ routing: KeyRouterDriver) {
         self.context = context
         self.waiters = waiters
-        self.locator = KeyLocator(context)
+        self.routing = routing
     }
 
     // MARK: Reads
@@ -60,7 +60,7 @@ final class JobService {
             }
             return completion.cancel
         }
-        self.locator.read(key) { response in
+        self.context.readWithTemplate(key) { response in
             self.awaitHolderLiveness(key, response) {
                 self.completeWhereis(key, start: start, wait: wait, response, auditor, completion)
             }
@@ -125,22 +125,14 @@ final class JobService {
                 auditor.record("start", of: key, response)
                 self.completeChange(
                     key, response, "start", wait: wait ?? Self.startTimeout,
-                    until: Self.isRunning, completion)
+                    until: \.hasSettled, completion)
             }
             return
         }
         let isStarting = start && record.job?.spec.start == .onDemand && record.shouldRun
         self.waiters.wait(
             for: key, within: wait ?? (isStarting ? Self.startTimeout : nil),
-            until: Self.isRunning, record, completion)
-    }
-
-    static func isRunning(_ document: KeyDocument) -> Bool {
-        switch document.phase {
-        case .running, .locked, .failed, .finished: true
-        case .scheduled, .pending, .backoff: document.tasks != nil || document.isClusterAlerts
-        case .unknown, .stopped, .starting, .frozen, .stopping: false
-        }
+            until: \.hasSettled, record, completion)
     }
 
     /// Replies with one page of jobs and locks.
@@ -268,7 +260,7 @@ final class JobService {
         }
     }
 
-    private static func queueError(_ summary: String, _ key: Key) -> APIFailure {
+    static func queueError(_ summary: String, _ key: Key) -> APIFailure {
         APIFailure(
             status: 409, summary: "\(summary) '\(key)'", why: "'\(key)' is a queue, not a job",
             next:
@@ -397,20 +389,18 @@ final class JobService {
         _ key: Key, _ response: NodeResponse, _ verb: String, wait: Duration?,
         _ completion: CancellableReply<KeyDocument>
     ) {
-        guard !completion.isCancelled else { return }
         let token = response.currentRecord?.token ?? .max
-        let reply = CancellableReply<KeyDocument> { result in
-            guard case .success(let document) = result, document.token ?? 0 > token,
-                var record = self.node.cache.keys[key]?.record
-            else { return completion(result) }
-            (record.holder, record.lock) = (nil, nil)
+        self.completeChange(
+            key, response, verb, wait: wait, until: { $0.hasOutlasted(token) }, completion
+        ) {
+            var record = $0.record
+            if record?.token ?? 0 > token {
+                record?.holder = nil
+                record?.lock = nil
+            }
             completion(
                 .success(self.context.documentBuilder.describe(key, record, basis: .consistent)))
         }
-        completion.onCancel = { [weak reply] in reply?.cancel() }
-        self.completeChange(
-            key, response, verb, wait: wait, until: { $0.host == nil || $0.token ?? 0 > token },
-            reply)
     }
 
     @discardableResult
@@ -465,7 +455,7 @@ final class JobService {
             else { return finish() }
             if case .refused(.unknownKey, _) = response {} else if record == nil { return finish() }
             // C38: the change has only cleared the key, which starts as it does for any caller.
-            self.locator.read(key) { _ in
+            self.context.readWithTemplate(key) { _ in
                 guard self.node.cache.template(of: key) != nil else {
                     guard response.isChosen else { return finish() }
                     return completion(
@@ -476,7 +466,8 @@ final class JobService {
                                 next: "apply the template again", exit: .unknownKey)))
                 }
                 let old = record?.shouldRun == false ? record?.token : nil
-                self.startTemplateKey(key, above: old ?? 0, wait: wait, completion)
+                RunOperation(key, wait: wait, by: self, completion).startTemplateKey(
+                    above: old ?? 0)
             }
         }
         return completion.cancel
@@ -485,14 +476,14 @@ final class JobService {
     /// Returns the condition that a start or restart waits for.
     ///
     /// An idle scheduled job meets it immediately, although no run has begun.
-    private static func hasStarted(_ response: NodeResponse) -> (KeyDocument) -> Bool {
+    private static func hasStarted(_ response: NodeResponse) -> (KeyStatus) -> Bool {
         guard case .changed(let later) = response, let record = later.current, record.isScheduled,
             record.holder == nil, record.schedule?.isBusy == false
         else {
             if case .refused(.already, let record) = response, record?.isScheduled == true {
                 return { _ in true }
             }
-            return Self.isRunning
+            return \.hasSettled
         }
         return { _ in true }
     }
@@ -500,12 +491,14 @@ final class JobService {
     /// Handles the node's response to a change, and waits until the key satisfies `isDone`.
     func completeChange(
         _ key: Key, _ response: NodeResponse, _ verb: String, wait: Duration?,
-        until isDone: @escaping (KeyDocument) -> Bool, _ completion: CancellableReply<KeyDocument>
+        until isDone: @escaping (KeyStatus) -> Bool, _ completion: CancellableReply<KeyDocument>,
+        then next: ((KeyStatus) -> Void)? = nil
     ) {
         switch response {
         case .chosen, .changed, .refused(.already, _), .refused(.running, _):
             self.waiters.wait(
-                for: key, within: wait, until: isDone, response.currentRecord, completion)
+                for: key, within: wait, until: isDone, response.currentRecord, completion,
+                then: next)
         case .refused(.declared, let record) where record?.task != nil:
             completion(
                 .failure(
@@ -538,120 +531,33 @@ final class JobService {
         }
     }
 
-    // MARK: Logs
-
-    /// Streams the last lines of a job's output from all hosts that ran it, followed by new output
-    /// if requested.
-    ///
-    /// `refusal` is the access check. It receives the job's user, or `nil` if the job no longer
-    /// exists, and returns an error to deny access. It is called at the start and after each change
-    /// to the key. A client that is denied for `nil` receives only the output of runs under the
-    /// job's current user.
-    func logs(
-        _ key: Key, _ query: LogQuery, refusal: @escaping (_ user: String?) -> APIFailure?,
-        _ subscriber: @escaping Subscriber<LogStreamEvent>
-    ) -> Cancellation {
-        guard !self.node.isCacheComplete else {
-            return self.streamLogs(key, query, refusal, subscriber)
+    /// Replies with the status of a template, once the keys that must stop have exited or `wait` is over.
+    func describeTemplate(_ key: Key, wait: Duration? = nil, _ reply: CancellableReply<KeyDocument>)
+    {
+        let summary = "cannot count the keys of '\(key)'"
+        func awaitKeys() {
+            let unsubscribe =
+                wait == nil || self.node.cache.isVoter ? {} : self.node.subscribeToAll()
+            let subscribed = CancellableReply<KeyDocument> {
+                unsubscribe()
+                reply($0)
+            }
+            reply.onCancel = { [weak subscribed] in
+                unsubscribe()
+                subscribed?.cancel()
+            }
+            self.waiters.wait(
+                for: key, within: wait,
+                until: { _ in self.node.cache.stoppingKeyCount(of: key) == 0 },
+                self.node.cache.keys[key]?.record, subscribed)
         }
-        // A host with an incomplete cache knows where the job runs only while it is subscribed to
-        // the key.
-        let unsubscribe = query.follow ? self.node.subscribe(to: key) : {}
-        var (isCancelled, stopStream) = (false, Cancellation?.none)
-        let history = NodeRequest.readEntry(RevisionHistory.entry(of: key), within: nil)
-        func read(_ completion: @escaping (NodeResponse) -> Void) {
-            self.locator.read(key) { response in
-                guard response.isChosen, response.currentRecord?.job == nil else {
-                    return completion(response)
-                }
-                self.node.request(history) { _ in completion(response) }
+        self.context.requireCompleteCache(summary, { reply(.failure($0)) }) {
+            guard wait != nil else { return awaitKeys() }
+            // The cache may lack a key that another host has just claimed.
+            self.node.catchUp(on: .key(key)) { hasQuorum in
+                hasQuorum ? awaitKeys() : reply(.failure(self.context.failure(summary, .unknown)))
             }
         }
-        read { response in
-            guard !isCancelled else { return }
-            guard case .chosen = response else {
-                return subscriber(
-                    .ended(self.context.failure("cannot read the log of '\(key)'", response)))
-            }
-            stopStream = self.streamLogs(key, query, refusal, subscriber)
-        }
-        return {
-            isCancelled = true
-            unsubscribe()
-            stopStream?()
-        }
-    }
-
-    private func streamLogs(
-        _ key: Key, _ query: LogQuery, _ refusal: @escaping (_ user: String?) -> APIFailure?,
-        _ subscriber: @escaping Subscriber<LogStreamEvent>
-    ) -> Cancellation {
-        let record = self.node.cache.keys[key]?.record ?? KeyRecord()
-        // The logs of a template's key outlive it, and so do those of a job that a revert has deleted.
-        let history = self.node.cache.entries[RevisionHistory.entry(of: key)]?.record
-        let isForgotten =
-            !record.isInUse
-            && (self.node.cache.template(of: key) != nil || history?.hasValue == true)
-        guard record.isInUse || isForgotten else {
-            subscriber(.ended(self.context.unknownKey(key)))
-            return {}
-        }
-        guard !record.isTemplate else {
-            subscriber(.ended(.isTemplate("cannot read the log of '\(key)'", key)))
-            return {}
-        }
-        if let lock = record.lock {
-            subscriber(
-                .ended(
-                    .isLock(
-                        "cannot read the log of '\(key)'", key, lock,
-                        next: "only jobs have logs; check the output of the command that holds "
-                            + "the lock")))
-            return {}
-        }
-        guard record.job?.spec.queue == nil else {
-            subscriber(.ended(Self.queueError("cannot read the log of", key)))
-            return {}
-        }
-        if let failure = refusal(record.job?.spec.user) {
-            subscriber(.ended(failure))
-            return {}
-        }
-        if let host = query.host, !self.node.cache.hosts.contains(host) {
-            let failure = APIFailure(
-                status: 409, summary: "cannot read the log of '\(key)'",
-                why: "host '\(host)' is not a member of this cluster",
-                next: "run 'holdfast hosts' to list the members", exit: .badData)
-            subscriber(.ended(failure))
-            return {}
-        }
-        let source = query.host ?? record.holder?.session.host ?? record.lastOutcome?.session.host
-        // A client that may read the output of the agent's user may read all output.
-        let canReadAllRuns = refusal(nil) == nil
-        if query.follow {
-            // After a job is deleted, its last output still belongs to the job's user.
-            var job = record.job
-            let follower = LogFollower(
-                key, query.filter, loop: self.node.loop, relay: self.node.logRelay,
-                currentHost: { [node] in
-                    query.host ?? node.cache.keys[$0]?.record.holder?.session.host
-                },
-                refusal: { [node] in
-                    if let current = node.cache.keys[key]?.record.job { job = current }
-                    return refusal(job?.spec.user)
-                }, isShown: { canReadAllRuns || $0.isFromRun(after: job?.visibleRunFloor ?? 0) },
-                subscriber)
-            return follower.start(from: source, lines: query.lines) {
-                self.waiters.observe(key, $0)
-            }
-        }
-        guard source != nil || isForgotten || record.isTemplateKey else {
-            subscriber(.opened)
-            subscriber(.ended(nil))
-            return {}
-        }
-        let floor = canReadAllRuns ? 0 : record.job?.visibleRunFloor ?? 0
-        return self.node.mergeLogs(of: key, query, above: floor, subscriber)
     }
 }
 

@@ -529,9 +529,8 @@ final class LockService {
             self.node.send(.lock(.breakRequested(key, token)))
             self.keyWaiters.wait(
                 for: key, within: wait,
-                until: { document in
-                    document.lock?.holders.contains { $0.token == token } != true
-                }, record, completion)
+                until: { $0.record?.lock?.holders.contains { $0.token == token } != true }, record,
+                completion)
         }
         return completion.cancel
     }
@@ -555,7 +554,7 @@ final class LockService {
                 }
             }
             self.keyWaiters.wait(
-                for: key, within: wait, until: { $0.lock?.waiters.isEmpty ?? true }, record,
+                for: key, within: wait, until: { $0.record?.lock?.waiters.isEmpty ?? true }, record,
                 completion)
         }
         return completion.cancel

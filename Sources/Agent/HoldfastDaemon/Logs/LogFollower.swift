@@ -128,11 +128,16 @@ final class LogFollower {
     private func read(_ source: HostName, _ start: LogStartPosition) {
         self.source = source
         self.position = start
+        self.lastReceived = .now()
+        self.resume(source)
+    }
+
+    private func resume(_ source: HostName) {
         self.generation += 1
         let expectedGeneration = self.generation
-        self.lastReceived = .now()
-        self.readHandle = self.relay.read(self.key, from: source, start, self.filter, follow: true)
-        {
+        self.readHandle = self.relay.read(
+            self.key, from: source, self.position, self.filter, follow: true
+        ) {
             [weak self] signal in
             guard let self, !self.isFinished, expectedGeneration == self.generation else { return }
             self.receive(signal)
@@ -163,7 +168,7 @@ final class LogFollower {
                 guard !bound.value.isFinished, bound.value.generation == expectedGeneration else {
                     return
                 }
-                bound.value.read(source, bound.value.position)
+                bound.value.resume(source)
             }
         }
     }

@@ -1,4 +1,3 @@
-import HoldfastAPI
 import HoldfastControllers
 import HoldfastCore
 import HoldfastRecords
@@ -15,12 +14,9 @@ enum JobPortPeerMessage: Equatable {
     /// The error messages for the ports on which the sender cannot listen, and the number of errors
     /// that were omitted.
     case listenErrors([Key: String], omitted: UInt32)
-    /// The request with which a host of 1.0.0-rc2 asks the voter where a job runs (V12).
-    case locationRequest(Key)
-    case location(Key, Token, HostName)
-    /// A non-voter's question about a key, which the voter answers with the same ID (C39).
-    case question(UInt64, Key, KeyLocator.Question)
-    case answer(UInt64, KeyLocator.Answer)
+    /// A question about a key, which the voter answers with the same ID (C39).
+    case question(UInt64, Key, KeyQuestion)
+    case answer(UInt64, KeyAnswer)
 
     /// The maximum number of jobs with a port in a cluster.
     ///
@@ -47,14 +43,6 @@ enum JobPortPeerMessage: Equatable {
                 $0.write($1.value)
             }
             out.write(omitted)
-        case .locationRequest(let key):
-            out.write(UInt8(4))
-            out.write(key.text)
-        case .location(let key, let token, let host):
-            out.write(UInt8(5))
-            out.write(key.text)
-            out.write(token)
-            out.write(host.text)
         case .question(let id, let key, let question):
             out.write(UInt8(6))
             out.write(id)
@@ -81,8 +69,6 @@ enum JobPortPeerMessage: Equatable {
                 (try r.key(), try r.text(limit: Limits.textBytes))
             }
             self = .listenErrors(Dictionary(pairs) { $1 }, omitted: try input.integer())
-        case 4: self = .locationRequest(try input.key())
-        case 5: self = .location(try input.key(), try input.counter(), try input.hostName())
         case 6:
             self = .question(
                 try input.integer(), try input.key(),
@@ -96,7 +82,7 @@ enum JobPortPeerMessage: Equatable {
 }
 
 extension ByteWriter {
-    fileprivate mutating func write(_ answer: KeyLocator.Answer) {
+    fileprivate mutating func write(_ answer: KeyAnswer) {
         self.write(answer.port) {
             $0.write($1.port); $0.write($1.user ?? "")
         }
@@ -105,37 +91,35 @@ extension ByteWriter {
             self.write(UInt8(1))
             self.write(token)
             self.write(host.text)
-        case .pending(let after, let failure):
+        case .pending(let after, let refusal):
             self.write(UInt8(2))
             self.write(after) { $0.write($1) }
-            self.write(failure)
-        case .refused(let failure):
+            self.write(refusal)
+        case .refused(let refusal):
             self.write(UInt8(3))
-            self.write(failure)
+            self.write(refusal)
         }
     }
 
-    private mutating func write(_ failure: APIFailure) {
-        self.write(UInt16(failure.status))
-        for text in [failure.document.code ?? "", failure.summary, failure.why, failure.next] {
-            self.write(text)
-        }
-        self.write(failure.document.exit)
+    private mutating func write(_ refusal: KeyRefusal) {
+        self.write(refusal.status)
+        for text in [refusal.code, refusal.summary, refusal.why, refusal.next] { self.write(text) }
+        self.write(refusal.exit)
     }
 }
 
 extension ByteReader {
-    fileprivate mutating func answer() throws(WireFormatError) -> KeyLocator.Answer {
+    fileprivate mutating func answer() throws(WireFormatError) -> KeyAnswer {
         let port = try self.bool() ? try self.publishedPort() : nil
-        let state: KeyLocator.State
+        let state: KeyAnswer.State
         switch try self.byte() {
         case 1: state = .ready(try self.counter(), try self.hostName())
         case 2:
-            state = .pending(after: try self.bool() ? try self.counter() : nil, try self.failure())
-        case 3: state = .refused(try self.failure())
+            state = .pending(after: try self.bool() ? try self.counter() : nil, try self.refusal())
+        case 3: state = .refused(try self.refusal())
         default: throw .unknown
         }
-        return KeyLocator.Answer(port: port, state: state)
+        return KeyAnswer(port: port, state: state)
     }
 
     fileprivate mutating func publishedPort() throws(WireFormatError) -> PublishedPort {
@@ -143,13 +127,12 @@ extension ByteReader {
         return PublishedPort(port: port, user: user.isEmpty ? nil : user)
     }
 
-    private mutating func failure() throws(WireFormatError) -> APIFailure {
+    private mutating func refusal() throws(WireFormatError) -> KeyRefusal {
         let limit = 4 * Limits.textBytes
-        return APIFailure(
-            status: Int(try self.integer(UInt16.self)),
-            document: ErrorDocument(
-                code: ErrorCode(rawValue: try self.text(limit: limit)),
-                message: try self.text(limit: limit), cause: try self.text(limit: limit),
-                hint: try self.text(limit: limit), exit: try self.integer()))
+        return KeyRefusal(
+            status: try self.integer(), code: try self.text(limit: limit),
+            summary: try self.text(limit: limit),
+            why: try self.text(limit: limit), next: try self.text(limit: limit),
+            exit: try self.integer())
     }
 }

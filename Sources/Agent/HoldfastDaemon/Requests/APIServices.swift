@@ -1,11 +1,13 @@
 import HoldfastAPI
 import HoldfastCore
 import HoldfastServer
+package import HoldfastSpec
 
 /// The set of services that implement a host's API, one for each area.
 ///
 /// Confined to the API loop. It lives as long as the process.
 package final class APIServices {
+    let routing: KeyRouterDriver
     let jobs: JobService
     let deployments: DeploymentService
     let control: RunControlService
@@ -24,18 +26,20 @@ package final class APIServices {
     /// - Parameters:
     ///   - node: The client for this host's node.
     ///   - hostInfo: Static information about this host.
+    ///   - configuration: The host configuration.
     ///   - sequences: The client for this host's sequence state machine.
     ///   - processes: The watcher for bound processes. If it is `nil`, entries cannot be bound to a
     ///     process.
     ///   - restart: The action that re-executes the agent.
     package init(
-        node: APILoopNodeClient, hostInfo: HostInfo,
+        node: APILoopNodeClient, hostInfo: HostInfo, configuration: HostConfiguration,
         sequences: IDSequenceAllocatorClient,
         processes: BoundProcessWatcher? = nil, restart: AgentReexec = AgentReexec(directory: nil) {}
     ) {
         let context = APIServiceContext(node: node, hostInfo: hostInfo)
         let waiters = KeyStateWaiters(context)
-        self.jobs = JobService(context, waiters)
+        self.routing = KeyRouterDriver(context, configuration)
+        self.jobs = JobService(context, waiters, self.routing)
         self.deployments = DeploymentService(context)
         self.control = RunControlService(context)
         self.locks = LockService(context, waiters)

@@ -60,7 +60,7 @@ package final class JobPortListeners {
 
     /// The listener settings for the ports and the socket of one job.
     package struct PortConfiguration: Sendable {
-        /// The address to listen at, or `nil` if clients can reach the job only by its key.
+        /// The address to listen at, or `nil` if its path is too long for this host.
         package var address: SocketAddress?
         /// How long a client may wait for the job to accept its connection.
         package var connectTimeout: Duration
@@ -81,44 +81,14 @@ package final class JobPortListeners {
         }
     }
 
-    /// The decisions about the clients of the shared socket, which need the cluster's records.
-    package protocol SharedSocketPolicy: Sendable {
-        /// Decides about a client of a key that has no listener on this host, and calls `completion` on any thread.
-        func admit(
-            _ socket: CInt, to key: Key, _ completion: @escaping @Sendable (Admission) -> Void)
-
-        /// Returns the line that tells a client why it was refused.
-        func reply(for refusal: Refusal) -> [UInt8]
-
-        /// Returns the ID of a client's user.
-        func user(of socket: CInt) -> UInt32?
-    }
-
-    package enum Admission: Sendable {
-        case admit(PortConfiguration)
-        /// The job has a listener, which this host is about to open.
-        case retry
-        case refuse(reply: [UInt8])
-    }
-
-    /// The reasons for which the port loop refuses a client of the shared socket.
-    package enum Refusal: Error, Sendable {
-        case invalidKey
-        case deniedBySocket(Key)
-        case timedOut(Key)
-        /// The client's user already has this many connections.
-        case tooManyConnections(Int)
-    }
-
     package let proxy: PortProxy
     private let sockets: Listeners
-    private var ports: [Key: PortConfiguration] = [:]
+    private(set) var ports: [Key: PortConfiguration] = [:]
     private var listeners: [Binding: EventLoopFuture<any Channel>] = [:]
     /// The companions of the sockets that are open.
     private var companions: [Binding: Binding] = [:]
     private var errors: [Binding: String] = [:]
-    /// The number of connections that each user has to the shared socket.
-    private var sharedCounts: [UInt32?: Int] = [:]
+    private var isRetryScheduled = false
 
     package init(_ proxy: PortProxy, sockets: Listeners) {
         self.proxy = proxy
@@ -152,11 +122,16 @@ package final class JobPortListeners {
             }
         }
         for binding in wanted { self.open(binding) }
+        for key in changes.keys { self.proxy.existingConnections(for: key)?.decideVisitors() }
     }
 
     /// Tries again to listen at the addresses that have failed.
-    package func retry() {
-        for binding in Array(self.errors.keys) { self.open(binding) }
+    private func scheduleRetry() {
+        guard !exchange(&self.isRetryScheduled, with: true) else { return }
+        self.proxy.loop.assumeIsolated().scheduleTask(in: .milliseconds(500)) {
+            self.isRetryScheduled = false
+            for binding in Array(self.errors.keys) { self.open(binding) }
+        }
     }
 
     private static func bindings(of key: Key, _ port: PortConfiguration?) -> [Binding] {
@@ -177,7 +152,7 @@ package final class JobPortListeners {
         guard self.listeners[binding] == nil else { return }
         let listener = self.listen(at: binding.address) {
             guard let port = self.ports[binding.key] else { throw ChannelError.ioOnClosedChannel }
-            try self.admit($0, to: binding.key, port, number: binding.port) { [] }
+            try self.admit($0, to: binding.key, port, number: binding.port)
         }
         self.listeners[binding] = listener
         listener.assumeIsolated().whenComplete { result in
@@ -189,6 +164,7 @@ package final class JobPortListeners {
             if binding.isCompanion, code == EAFNOSUPPORT || code == EADDRNOTAVAIL { return }
             self.listeners[binding] = nil
             self.errors[binding] = code.map { Errno(rawValue: $0).fragment } ?? "\(error)"
+            self.scheduleRetry()
         }
     }
 
@@ -206,47 +182,7 @@ package final class JobPortListeners {
         port.policy?.apply(to: path)
     }
 
-    /// Listens on a socket that is shared by all jobs.
-    ///
-    /// Each client first sends a line with the key of the job to connect to. See `JobSocketDirectory`.
-    package func listenOnSharedSocket(at address: SocketAddress, _ policy: any SharedSocketPolicy)
-        -> EventLoopFuture<Void>
-    {
-        self.listen(at: address) { channel in
-            try PassedDescriptorDefense.protectReads(of: channel)
-            let user = try channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(
-                of: CInt.self, policy.user)?.flatMap(\.self)
-            // One user gets half of the clients' descriptors, and so cannot shut the others out.
-            let limit = self.proxy.budget.descriptorQuarter
-            guard self.sharedCounts[user, default: 0] < limit else {
-                // The channel is not active yet, so it would drop the reply.
-                let reply = policy.reply(for: .tooManyConnections(limit))
-                _ = try channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(
-                    of: CInt.self
-                ) {
-                    send($0, reply, reply.count, CInt(MSG_NOSIGNAL | MSG_DONTWAIT))
-                }
-                throw ChannelError.ioOnClosedChannel
-            }
-            self.sharedCounts[user, default: 0] += 1
-            channel.closeFuture.assumeIsolated().whenComplete { _ in
-                self.sharedCounts[user] = self.sharedCounts[user].flatMap { $0 > 1 ? $0 - 1 : nil }
-            }
-            try channel.pipeline.syncOperations.addHandler(
-                ProxyJobKeyReader { line in
-                    let isFramed = !line.hasSuffix("\traw")
-                    guard let key = try? Key(String(line.dropLast(isFramed ? 0 : 4))) else {
-                        return Self.refuse(channel, policy.reply(for: .invalidKey))
-                    }
-                    self.admitByKey(channel, to: key, isFramed: isFramed, policy)
-                })
-        }.map { _ in
-            // Every user may connect. `admit` checks the policy of the job that the client names.
-            if let path = address.pathname { chmod(path, 0o666) }
-        }
-    }
-
-    private func listen(
+    func listen(
         at address: SocketAddress, _ admit: @escaping (any Channel) throws -> Void
     ) -> EventLoopFuture<any Channel> {
         let bound = NIOLoopBound((self.proxy, admit), eventLoop: self.proxy.loop)
@@ -264,113 +200,30 @@ package final class JobPortListeners {
         )
     }
 
-    private func admitByKey(
-        _ channel: any Channel, to key: Key, isFramed: Bool, _ policy: any SharedSocketPolicy,
-        until deadline: NIODeadline = .now() + .seconds(30)
-    ) {
-        func admit(_ port: PortConfiguration) {
-            do {
-                let endpoint = try self.admit(channel, to: key, port, number: PortProxy.mainPort) {
-                    policy.reply(for: .timedOut(key))
-                }
-                (endpoint.awaitsReply, endpoint.isFramed) = (true, isFramed)
-                let pipeline = channel.pipeline.syncOperations
-                pipeline.removeHandler(
-                    try pipeline.handler(type: ProxyJobKeyReader.self), promise: nil)
-            } catch {
-                Self.refuse(channel, (error as? Refusal).map(policy.reply) ?? [])
-            }
-        }
-        if let port = self.ports[key] { return admit(port) }
-        let decision = channel.eventLoop.makePromise(of: Admission.self)
-        decision.futureResult.assumeIsolated().whenSuccess { admission in
-            guard channel.isActive else { return }
-            switch admission {
-            case .admit(let port): admit(port)
-            case .refuse(let reply): Self.refuse(channel, reply)
-            case .retry where .now() >= deadline:
-                Self.refuse(channel, policy.reply(for: .timedOut(key)))
-            case .retry:
-                channel.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(20)) {
-                    self.admitByKey(
-                        channel, to: key, isFramed: isFramed, policy, until: deadline)
-                }
-            }
-        }
-        let isAsked: Void? = try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(
-            of: CInt.self
-        ) { policy.admit($0, to: key) { decision.succeed($0) } }
-        if isAsked == nil { decision.succeed(.refuse(reply: [])) }
-    }
-
-    private static func refuse(_ channel: any Channel, _ reply: [UInt8]) {
-        channel.writeAndFlush(ByteBuffer(bytes: reply), promise: nil)
-        channel.close(promise: nil)
-    }
-
-    @discardableResult
     private func admit(
-        _ channel: any Channel, to key: Key, _ port: PortConfiguration, number: UInt16,
-        timeoutReply: @escaping () -> [UInt8]
-    ) throws -> ProxySocketEndpoint {
+        _ channel: any Channel, to key: Key, _ port: PortConfiguration, number: UInt16
+    ) throws {
         let extra = port.extraPorts.first { $0.number == number }
         guard extra != nil || number == PortProxy.mainPort else {
             throw ChannelError.ioOnClosedChannel
         }
         if extra == nil, let policy = port.policy {
-            let isAdmitted = try channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(
-                of: CInt.self
-            ) { policy.admits($0) }
-            guard isAdmitted == true else { throw Refusal.deniedBySocket(key) }
+            guard try channel.withSocketDescriptor(policy.admits) == true else {
+                throw ChannelError.ioOnClosedChannel
+            }
         }
-        let endpoint = ProxySocketEndpoint(
-            budget: self.proxy.budget,
-            header: extra?.hasProxyHeader ?? port.hasProxyHeader
-                ? ProxyProtocolHeader.bytes(from: channel.remoteAddress, to: channel.localAddress)
-                : nil)
-        try endpoint.attach(to: channel)
+        let client = ProxySocketEndpoint(budget: self.proxy.budget)
+        if extra?.hasProxyHeader ?? port.hasProxyHeader {
+            client.header = ProxyProtocolHeader.bytes(
+                from: channel.remoteAddress, to: channel.localAddress)
+        }
+        try client.attach(to: channel)
         // The channel does not become active until the next event loop iteration.
         channel.eventLoop.assumeIsolated().execute {
-            guard !endpoint.isClosed else { return endpoint.reset() }
-            self.proxy.connect(
-                endpoint, to: key, port: number, within: port.connectTimeout,
-                timeoutReply: timeoutReply)
+            guard !client.isClosed else { return client.reset() }
+            self.proxy.connections(for: key).connect(
+                client, port: number, within: port.connectTimeout
+            ) { nil }
         }
-        return endpoint
-    }
-}
-
-/// Reads the first line from a client, which contains the key of the job to connect to.
-///
-/// The client waits for the reply before it sends more data.
-private final class ProxyJobKeyReader: ChannelInboundHandler, RemovableChannelHandler {
-    typealias InboundIn = ByteBuffer
-
-    private var onLine: ((String) -> Void)?
-    private var line: [UInt8] = []
-    private var timer: Scheduled<Void>?
-
-    init(_ onLine: @escaping (String) -> Void) { self.onLine = onLine }
-
-    func handlerAdded(context: ChannelHandlerContext) {
-        self.timer = context.eventLoop.scheduleTask(in: .seconds(10)) {
-            [channel = context.channel] in channel.close(promise: nil)
-        }
-    }
-
-    func handlerRemoved(context: ChannelHandlerContext) {
-        self.timer?.cancel()
-        self.onLine = nil
-    }
-
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard self.onLine != nil else { return context.close(promise: nil) }
-        self.line += Self.unwrapInboundIn(data).readableBytesView
-        guard self.line.contains(0x0A) || self.line.count > Limits.keyBytes + 4 else { return }
-        self.timer?.cancel()
-        // Bytes that are not UTF-8 must not lead to the key that has their replacement character.
-        let text =
-            self.line.last == 0x0A ? String(validating: self.line.dropLast(), as: UTF8.self) : nil
-        self.onLine.take()?(text ?? "")
     }
 }

@@ -11,26 +11,6 @@ import Synchronization
 ///
 /// The caller supplies the route to each job. Confined to a dedicated event loop.
 package final class PortProxy {
-    /// The location of a job's current run, according to the latest chosen record that this host
-    /// knows.
-    package struct Route: Equatable, Sendable {
-        /// The fencing token of the current run.
-        ///
-        /// Streams to runs with a lower token are closed.
-        package var token: Token
-        /// The host of the run, or `nil` while no run can accept connections.
-        package var host: HostName?
-        /// The addresses at which the run listens, if it is on this host.
-        ///
-        /// The key is `PortProxy.mainPort`, or the number at which clients reach an extra port.
-        package var targets: [UInt16: SocketAddress] = [:]
-        package var processID: Int32 = 0
-        /// How long the run may have no connection before it counts as idle, if it is on this host.
-        package var idleTimeout: Duration?
-
-        package init(token: Token) { self.token = token }
-    }
-
     /// The other end of a stream that this host's agent opens for itself.
     package struct Destination: Sendable {
         package let host: HostName
@@ -47,48 +27,9 @@ package final class PortProxy {
         package static func api(of host: HostName) -> Self { Self(host: host, frame: .api) }
     }
 
-    /// The clients that wait for one port of a job.
-    ///
-    /// Each port has its own queue, so that a port that refuses connections delays no other.
-    private final class ConnectQueue {
-        let port: UInt16
-        var waiting = CircularBuffer<ProxySocketEndpoint>()
-        /// The number of connection attempts in progress, and the current limit on that number.
-        var (connectingCount, connectLimit) = (0, 1)
-        var isBackingOff = false
-
-        init(port: UInt16) { self.port = port }
-    }
-
-    /// The route, the waiting clients and the open streams of one job.
-    private final class JobConnections {
-        var route = Route(token: 0)
-        var queues: [UInt16: ConnectQueue] = [:]
-        var endpoints: [ObjectIdentifier: (end: ProxySocketEndpoint, token: Token)] = [:]
-        var admission = RunAdmission()
-        /// The time at which the job last had a new client.
-        var lastUse = NIODeadline.now()
-        /// The reason to give a client of the shared socket that has waited in vain.
-        var timeoutReply: [UInt8]?
-        let share = ProxyStreamResourceLimits.JobShare()
-
-        var hasWaitingClients: Bool {
-            self.queues.values.contains {
-                $0.connectingCount > 0 || $0.waiting.contains { !$0.isClosed }
-            }
-        }
-    }
-
     /// The number that stands for a job's `port` or `socket`, as opposed to an extra port.
     package static let mainPort: UInt16 = 0
 
-    /// The maximum number of concurrent connection attempts to one port of a job.
-    ///
-    /// The limit starts at 1 and grows by 1 with each success (slow start).
-    private static let maxConcurrentConnects = 32
-    private static let retryDelay = TimeAmount.milliseconds(20)
-    /// How long the route to another host is kept without a client.
-    private static let routeRetention = TimeAmount.seconds(10)
     private static let openTimeout = TimeAmount.seconds(10)
     /// The places of the runners' sockets, for a guard that is root or has the agent's user.
     private static let runnerSocketDirectories = [0, geteuid()].flatMap {
@@ -100,9 +41,9 @@ package final class PortProxy {
 
     let loop: any EventLoop
     let budget: ProxyStreamResourceLimits
-    private let host: HostName
+    let host: HostName
     private let security: PeerTLSContext
-    private let onDemand: (Key) -> Void
+    let report: (Event) -> Void
     private let serveAPI: (_ socket: CInt) -> Void
     private let socketBelongsToRun: (_ socket: CInt, _ processID: Int32) -> Bool
     private var jobs: [Key: JobConnections] = [:]
@@ -115,6 +56,13 @@ package final class PortProxy {
     private var unauthenticated = UnauthenticatedConnections()
     /// The deadline until which this host's runs are guaranteed to hold their keys.
     package var leaseDeadline = NIODeadline.distantPast
+    /// Whether idle runs are closed, which needs a quorum that could start them again (C39).
+    package var mayCloseRuns = false {
+        didSet {
+            guard self.mayCloseRuns, !oldValue else { return }
+            for job in self.jobs.values { job.didChange() }
+        }
+    }
 
     /// Creates a proxy with no routes.
     ///
@@ -122,102 +70,57 @@ package final class PortProxy {
     ///   - host: The name of this host.
     ///   - security: This host's TLS credentials.
     ///   - loop: The event loop on which all calls are made.
-    ///   - onDemand: Called when a client starts to wait for a job that has no route, or its run has
-    ///     refused a client.
+    ///   - report: Receives what the source of the routes must know.
     ///   - serveAPI: Takes ownership of a socket that carries the requests of another member.
     ///   - socketBelongsToRun: Returns whether the given process, or one of its descendants, is
     ///     listening at the other end of a Unix socket.
     ///   - onMemoryFreed: Called a few seconds after the streams have freed a large amount of memory.
     package init(
         host: HostName, security: PeerTLSContext, loop: any EventLoop,
-        onDemand: @escaping (Key) -> Void, serveAPI: @escaping (_ socket: CInt) -> Void,
+        report: @escaping (Event) -> Void, serveAPI: @escaping (_ socket: CInt) -> Void,
         socketBelongsToRun: @escaping (_ socket: CInt, _ processID: Int32) -> Bool,
         onMemoryFreed: @escaping () -> Void
     ) {
         self.host = host
         self.security = security
         self.loop = loop
-        self.onDemand = onDemand
+        self.report = report
         self.serveAPI = serveAPI
         self.socketBelongsToRun = socketBelongsToRun
         self.budget = ProxyStreamResourceLimits(loop: loop, onMemoryFreed: onMemoryFreed)
     }
 
-    /// The result of a periodic check of all jobs.
-    package struct Survey: Sendable {
-        /// The jobs whose clients wait for a connection.
-        package var awaited: [Key] = []
-        /// The runs on this host that accept no more connections, and must be stopped (C39).
-        package var idle: [(key: Key, token: Token)] = []
-        /// The jobs whose routes were dropped, because they have no client and no run on this host.
-        package var dropped: [Key] = []
-    }
+    /// Returns the connections of a job that has a client or a route.
+    func existingConnections(for key: Key) -> JobConnections? { self.jobs[key] }
 
-    /// Checks all jobs, and closes the runs that have been idle for their `idleTimeout` if `mayCloseRuns` is set.
-    ///
-    /// The connections of all hosts count, because they all pass through this proxy.
-    package func survey(mayCloseRuns: Bool) -> Survey {
-        var survey = Survey()
-        let now = NIODeadline.now()
-        for (key, job) in self.jobs {
-            if job.hasWaitingClients {
-                survey.awaited.append(key)
-            } else if let timeout = job.route.idleTimeout {
-                if mayCloseRuns { job.admission.closeIfIdle(for: timeout, at: now.nanoseconds) }
-            } else if job.route.host != self.host, job.endpoints.isEmpty,
-                job.route.host == nil || now > job.lastUse + Self.routeRetention
-            {
-                survey.dropped.append(key)
-            }
-            if job.admission.isClosed, job.route.host == self.host {
-                survey.idle.append((key, job.route.token))
-            }
-        }
-        for key in survey.dropped { self.jobs[key] = nil }
-        self.jobs.shrink()
-        return survey
-    }
-
-    private func connections(for key: Key) -> JobConnections {
-        let job = self.jobs[key] ?? JobConnections()
+    func connections(for key: Key) -> JobConnections {
+        let job = self.jobs[key] ?? JobConnections(key, self)
         self.jobs[key] = job
         return job
     }
 
+    func drop(_ job: JobConnections, of key: Key) {
+        guard self.jobs[key] === job else { return }
+        self.jobs[key] = nil
+        self.jobs.shrink()
+        self.report(.routeUnused(key))
+    }
+
     /// Updates the route to the job `key`.
     package func set(_ route: Route, of key: Key) {
-        let job = self.connections(for: key)
-        guard route != exchange(&job.route, with: route) else { return }
-        if route.host == self.host {
-            job.admission.serve(route.token, at: NIODeadline.now().nanoseconds)
-        }
-        if route.host != nil { job.timeoutReply = nil }
-        job.queues = job.queues.filter { !$1.waiting.isEmpty || $1.connectingCount > 0 }
-        for queue in job.queues.values { queue.connectLimit = 1 }
-        for (endpoint, token) in job.endpoints.values {
-            if endpoint.onConnectResult != nil, token != job.route.token || job.route.host == nil {
-                // No data from this client has been sent yet, so it can wait for the next run.
-                endpoint.peer?.handle(.reset)
-                endpoint.handle(.reset)
-            } else if token < job.route.token {
-                endpoint.runDidEnd()
-            }
-        }
-        for queue in job.queues.values { self.connectWaitingClients(key, job, queue) }
+        guard route.host != nil || self.jobs[key] != nil else { return }
+        self.connections(for: key).set(route)
     }
 
     /// Turns away the clients that wait for a job, because nothing will start it.
-    ///
-    /// The clients of the shared socket receive `reply`.
-    package func refuseWaitingClients(of key: Key, reply: [UInt8]) {
-        guard let job = self.jobs[key], job.route.host == nil else { return }
-        for queue in job.queues.values {
-            while let client = queue.waiting.popFirst() { client.refuse(reply) }
-        }
+    package func turnAwayClients(of key: Key, with refusal: ClientRefusal) {
+        self.jobs[key]?.turnAway(with: refusal)
     }
 
-    /// Sets what the waiting clients of the shared socket receive when their time is up.
-    package func explainWait(for key: Key, reply: [UInt8]) { self.jobs[key]?.timeoutReply = reply }
+    /// Sets what the waiting clients receive when their time is up.
+    package func explainWait(for key: Key, with refusal: ClientRefusal) {
+        self.jobs[key]?.timeoutRefusal = refusal
+    }
 
     // MARK: Clients
 
@@ -232,48 +135,8 @@ package final class PortProxy {
         channel.closeFuture.assumeIsolated().whenComplete { _ in self.budget.removeSocket() }
     }
 
-    /// Queues a client until the job accepts its connection.
-    ///
-    /// The client is refused if `timeout` elapses first, by default with `timeoutReply`.
-    func connect(
-        _ client: ProxySocketEndpoint, to key: Key, port: UInt16, within timeout: Duration,
-        timeoutReply: @escaping () -> [UInt8]
-    ) {
-        let job = self.connections(for: key)
-        job.lastUse = .now()
-        let queue = job.queues[port] ?? ConnectQueue(port: port)
-        job.queues[port] = queue
-        client.share = job.share
-        let timer = self.loop.assumeIsolated().scheduleTask(in: TimeAmount(timeout)) {
-            if !client.isOpen { client.refuse(job.timeoutReply ?? timeoutReply()) }
-        }
-        client.onClose = {
-            timer.cancel()
-            job.endpoints[ObjectIdentifier(client)] = nil
-            while queue.waiting.first?.isClosed == true { queue.waiting.removeFirst() }
-        }
-        if queue.waiting.isEmpty, job.route.host == nil { self.onDemand(key) }
-        queue.waiting.append(client)
-        self.connectWaitingClients(key, job, queue)
-    }
-
-    private func connectWaitingClients(_ key: Key, _ job: JobConnections, _ queue: ConnectQueue) {
-        while let host = job.route.host, !queue.isBackingOff,
-            queue.connectingCount < queue.connectLimit,
-            let client = queue.waiting.popFirst()
-        {
-            guard !client.isClosed else { continue }
-            queue.connectingCount += 1
-            job.endpoints[ObjectIdentifier(client)] = (client, job.route.token)
-            client.onConnectResult = {
-                self.handleConnectResult(client, isAccepted: $0, key, job, queue)
-            }
-            self.request(.open(key, job.route.token, port: queue.port), on: host, for: client)
-        }
-    }
-
     /// Sends the first frame of a client's stream to this host or to another.
-    private func request(
+    func request(
         _ frame: ProxyStreamFrame, on host: HostName, for client: ProxySocketEndpoint
     ) {
         guard host != self.host else { return self.serve(frame, for: client) }
@@ -329,36 +192,6 @@ package final class PortProxy {
         }
     }
 
-    private func handleConnectResult(
-        _ client: ProxySocketEndpoint, isAccepted: Bool, _ key: Key, _ job: JobConnections,
-        _ queue: ConnectQueue
-    ) {
-        queue.connectingCount -= 1
-        guard !isAccepted else {
-            queue.connectLimit = min(queue.connectLimit + 1, Self.maxConcurrentConnects)
-            client.open()
-            // Continue in the next event loop iteration, because a local job can accept thousands
-            // of connections without a delay.
-            return self.loop.assumeIsolated().execute {
-                self.connectWaitingClients(key, job, queue)
-            }
-        }
-        job.endpoints[ObjectIdentifier(client)] = nil
-        guard !client.isClosed else {
-            return self.loop.assumeIsolated().execute {
-                self.connectWaitingClients(key, job, queue)
-            }
-        }
-        queue.waiting.prepend(client)
-        queue.connectLimit = 1
-        guard !exchange(&queue.isBackingOff, with: true) else { return }
-        self.loop.assumeIsolated().scheduleTask(in: Self.retryDelay) {
-            queue.isBackingOff = false
-            if job.hasWaitingClients { self.onDemand(key) }
-            self.connectWaitingClients(key, job, queue)
-        }
-    }
-
     // MARK: Jobs
 
     /// Handles the first frame of a stream to a run on this host.
@@ -394,19 +227,14 @@ package final class PortProxy {
     /// valid.
     private func open(_ key: Key, _ token: Token, port: UInt16, for client: any ProxyStreamEndpoint)
     {
-        guard let job = self.jobs[key], let target = job.route.targets[port],
-            .now() < self.leaseDeadline, job.admission.openStream(to: token)
+        let endpoint = ProxySocketEndpoint(budget: self.budget)
+        guard let job = self.jobs[key], .now() < self.leaseDeadline,
+            let target = job.admit(endpoint, to: token, port: port)
         else { return client.handle(.reset) }
-        let (endpoint, processID) = (ProxySocketEndpoint(budget: self.budget), job.route.processID)
-        (endpoint.isJob, endpoint.share) = (true, job.share)
+        endpoint.isJob = true
         (endpoint.peer, client.peer) = (client, endpoint)
         endpoint.mayForward = { .now() < self.leaseDeadline }
-        job.endpoints[ObjectIdentifier(endpoint)] = (endpoint, token)
-        endpoint.onClose = {
-            job.endpoints[ObjectIdentifier(endpoint)] = nil
-            job.admission.closeStream(to: token, at: NIODeadline.now().nanoseconds)
-        }
-        self.connect(endpoint, to: target, ofRun: processID)
+        self.connect(endpoint, to: target, ofRun: job.route.processID)
     }
 
     /// Connects the job's end of a stream, and tells its peer the result.
@@ -501,8 +329,4 @@ package final class PortProxy {
             self.unauthenticated.add(channel, hasPass: hasPass)?.close(promise: nil)
         }
     }
-}
-
-extension NIODeadline {
-    fileprivate var nanoseconds: Int64 { Int64(clamping: self.uptimeNanoseconds) }
 }

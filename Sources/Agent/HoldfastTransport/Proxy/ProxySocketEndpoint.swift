@@ -26,8 +26,13 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
     ///
     /// Set only while a client's connection attempt is pending.
     var onConnectResult: ((_ isAccepted: Bool) -> Void)?
-    /// Whether the client awaits a newline when the stream opens, or else the reason for its refusal.
-    var awaitsReply = false
+    /// Called when a client that has named a key is connected, or else with the reason for its refusal.
+    var onVerdict: ((_ refusal: ClientRefusal?, _ hasTimedOut: Bool) -> Void)?
+    /// The bytes to send to the peer before any data from the socket.
+    var header: ByteBuffer?
+    /// Whether the route decides `header`, because the job has no listener on this host.
+    var followsRoute = false
+    let arrival = NIODeadline.now()
     /// Whether the client receives a length before each chunk, and a zero length at the end.
     var isFramed = false
     /// Whether the socket is connected to a job instead of a client.
@@ -47,9 +52,9 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
     /// The frames produced before the stream opened.
     ///
     /// NIO reads a socket on its own once the remote end has closed it.
-    private var earlyFrames: [ProxyStreamFrame]
+    private var earlyFrames: [ProxyStreamFrame] = []
     /// The number of bytes that may still be read from the socket.
-    private var credit: Int
+    private var credit = ProxyStreamFrame.initialWindow
     /// The number of bytes read from the socket since the last call to `releaseUnusedCredit`.
     private var recentBytes = 0
     /// A duplicate of the socket's descriptor, which stays open while the kernel still holds unread
@@ -83,15 +88,7 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
     private var hasRunEnded = false
 
     /// Creates an endpoint that is not attached to a channel yet.
-    ///
-    /// - Parameters:
-    ///   - budget: This host's stream budget.
-    ///   - header: The bytes to send to the peer before any data from the socket.
-    init(budget: ProxyStreamResourceLimits, header: ByteBuffer? = nil) {
-        self.budget = budget
-        self.earlyFrames = header.map { [.data($0)] } ?? []
-        self.credit = ProxyStreamFrame.initialWindow - (header?.readableBytes ?? 0)
-    }
+    init(budget: ProxyStreamResourceLimits) { self.budget = budget }
 
     /// Adds this endpoint to `channel` as its last handler, and configures the socket.
     func attach(to channel: any Channel) throws {
@@ -113,11 +110,9 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
     /// Opens the stream and starts forwarding data.
     func open() {
         self.isOpen = true
-        if self.awaitsReply {
-            self.write(ByteBuffer(string: "\n"), payloadBytes: 0)
-            self.scheduleFlush()
-        }
+        self.onVerdict.take()?(nil, false)
         self.grant(window: Self.openingWindow)
+        if let header = self.header.take() { self.forwardData(header) }
         for frame in exchange(&self.earlyFrames, with: []) { self.forward(frame) }
         self.resumeReading()
     }
@@ -252,11 +247,8 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
     }
 
     /// Turns away a client whose stream has not opened.
-    func refuse(_ reply: [UInt8]) {
-        if self.awaitsReply {
-            self.context?.writeAndFlush(
-                Self.wrapOutboundOut(ByteBuffer(bytes: reply)), promise: nil)
-        }
+    func refuse(_ refusal: ClientRefusal?, hasTimedOut: Bool = false) {
+        if let refusal { self.onVerdict.take()?(refusal, hasTimedOut) }
         self.reset()
     }
 
@@ -274,6 +266,7 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
         self.window = self.budget.resize(self.window, to: 0, unused: self.window, in: self.share)
         self.budget.cancelReclaim(self)
         self.peer.take()?.handle(.reset)
+        self.onVerdict = nil
         self.onConnectResult.take()?(false)
         self.onClose.take()?()
     }

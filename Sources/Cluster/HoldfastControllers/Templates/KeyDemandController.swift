@@ -22,6 +22,7 @@ package enum KeyLocation: Equatable, Sendable {
 struct KeyDemandController: Controller {
     private struct Demand {
         let key: Key
+        let mayStart: Bool
         var after: Token?
         var deadlineNanoseconds: Int64?
         var outstandingCount = 0
@@ -31,6 +32,8 @@ struct KeyDemandController: Controller {
 
     private enum Step {
         case wait
+        /// Waits for the failed keys that other requests are forgetting.
+        case awaitRoom
         case answer(KeyLocation)
         /// An answer that needs a quorum read, because it turns the caller away.
         case refuse(KeyLocation)
@@ -59,24 +62,33 @@ struct KeyDemandController: Controller {
     private var starting: [Key: Set<Key>] = [:]
     /// The failed keys that are being forgotten.
     private var evicting: Set<Key> = []
-
-    var interval: Duration? { self.demands.isEmpty ? nil : .milliseconds(250) }
+    /// The requests that wait for a failed key to be forgotten.
+    private var awaitingRoom: Set<ControllerOperationID> = []
+    /// The time from the last reconciliation until the next request reaches its lifetime.
+    private(set) var interval: Duration?
 
     mutating func accept(_ work: ControllerOperation, id: ControllerOperationID) -> Bool {
-        guard case .locate(let key, let after) = work else { return false }
-        self.demands[id] = Demand(key: key, after: after)
+        guard case .locate(let key, let question) = work else { return false }
+        self.demands[id] = Demand(key: key, mayStart: question.mayStart, after: question.after)
         self.idsByKey[key, default: []].insert(id)
         self.due.insert(id)
         return true
     }
 
     mutating func observe(_ update: Learner.Update) -> Bool {
-        guard case .key(let key, _, _) = update, let ids = self.idsByKey[key] else { return false }
-        self.due.formUnion(ids)
-        return true
+        switch update {
+        case .key(let key, _, let now) where !now.record.isTemplate: self.wake(key)
+        case .key, .session: self.due = Set(self.demands.keys)
+        default: break
+        }
+        return !self.due.isEmpty
     }
 
-    mutating func startRound() { self.due = Set(self.demands.keys) }
+    private mutating func wake(_ key: Key) {
+        guard !self.demands.isEmpty else { return }
+        self.due.formUnion(self.idsByKey[key] ?? [])
+        self.due.formUnion(exchange(&self.awaitingRoom, with: []))
+    }
 
     func backoff(after response: NodeResponse, for tag: Tag) -> Duration? {
         response.isChosen ? nil : .milliseconds(50)
@@ -88,7 +100,7 @@ struct KeyDemandController: Controller {
             if self.starting[template]?.isEmpty == true { self.starting[template] = nil }
         }
         if let key = tag.evicted { self.evicting.remove(key) }
-        guard self.demands[tag.id] != nil else { return false }
+        if let key = tag.started ?? tag.evicted { self.wake(key) }
         self.demands[tag.id]?.outstandingCount -= 1
         if !response.isChosen { self.demands[tag.id]?.isConfirmed = false }
         self.due.insert(tag.id)
@@ -96,7 +108,14 @@ struct KeyDemandController: Controller {
     }
 
     mutating func reconcile(_ cache: ClusterCache, at now: EventTime) -> [ControllerRequest<Tag>] {
-        exchange(&self.due, with: []).sorted().flatMap { self.advance($0, cache, at: now) }
+        let time = now.clocks.monotonicNanoseconds
+        let expired = self.demands.filter { $1.deadlineNanoseconds ?? .max <= time }.keys
+        let requests = exchange(&self.due, with: []).union(expired).sorted().flatMap {
+            self.advance($0, cache, at: now)
+        }
+        let deadlines = self.demands.values.lazy.compactMap(\.deadlineNanoseconds)
+        self.interval = deadlines.filter { $0 > time }.min().map { .nanoseconds($0 - time) }
+        return requests
     }
 
     private mutating func advance(
@@ -112,11 +131,12 @@ struct KeyDemandController: Controller {
         case .answer(let location),
             .refuse(let location) where demand.isConfirmed && demand.outstandingCount == 0:
             return self.finish(id, key, location)
-        case .wait where time >= deadline:
+        case .wait where time >= deadline, .awaitRoom where time >= deadline:
             return self.finish(id, key, .pending(after: demand.after))
         // The reads of a distant quorum can take longer than the lifetime.
         case _ where demand.outstandingCount > 0: break
         case .wait: demand.isConfirmed = false
+        case .awaitRoom: self.awaitingRoom.insert(id)
         case .start(let change) where isFirstAttempt || demand.isConfirmed:
             demand.after = demand.after ?? cache.keys[key]?.record.token ?? 0
             demand.isConfirmed = false
@@ -152,7 +172,12 @@ struct KeyDemandController: Controller {
 
     private func nextStep(for demand: inout Demand, _ cache: ClusterCache) -> Step {
         let (key, record) = (demand.key, cache.keys[demand.key]?.record ?? KeyRecord())
+        if cache.unreadable.contains(.key(key)) { return .answer(.down(nil)) }
+        guard cache.port(of: key) != nil else {
+            return .refuse(.down(record.isInUse ? record : nil))
+        }
         if let host = cache.readyHost(of: record) { return .answer(.ready(record.token, host)) }
+        guard demand.mayStart else { return .answer(.pending(after: nil)) }
         let isStartable = AutomaticJobChange.startForConnection.affects(record)
         if let last = record.lastOutcome, last.token > demand.after ?? .max, record.holder == nil,
             record.isFailedTemplateKey || isStartable && record.idleReason == .finished,
@@ -162,7 +187,6 @@ struct KeyDemandController: Controller {
         {
             return .answer(.ended(last))
         }
-        if record.job != nil, record.job?.spec.port == nil { return .refuse(.down(record)) }
         if isStartable { return .start(.automatic(.startForConnection)) }
         if record.holder != nil || record.shouldRun || record.isScheduled {
             let isStarting = record.holder?.isReady == false
@@ -192,16 +216,6 @@ struct KeyDemandController: Controller {
         }
         guard !unused.isEmpty else { return nil }
         let oldest = unused.filter { !self.evicting.contains($0.key) }.min { $0 < $1 }
-        return oldest.map { .evict($0.key, $0.token) } ?? .wait
-    }
-}
-
-extension ClusterCache {
-    /// Returns the host of a record's run, if that run is ready and is not known to be ending.
-    package func readyHost(of record: KeyRecord) -> HostName? {
-        guard let holder = record.holder, holder.isReady, !holder.isStopping, record.shouldRun,
-            holder.generation == record.job?.generation, !self.isClosed(holder.session)
-        else { return nil }
-        return holder.session.host
+        return oldest.map { .evict($0.key, $0.token) } ?? .awaitRoom
     }
 }

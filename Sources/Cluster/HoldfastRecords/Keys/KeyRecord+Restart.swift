@@ -43,6 +43,10 @@ extension KeyRecord {
             outcome, of: holder, hasUntriedHost: report.hasUntriedHost)
         // C15: the command was not executed, so even a job that runs at most once may move.
         isRelaunched = mustTryAnotherHost && outcome.failedBeforeCommand
+        // C38: nobody may be waiting, and the other hosts may never claim the key.
+        if self.isTemplateKey, self.hostFailures[holder.session.host]?.count ?? 0 > 2 {
+            isRelaunched = false
+        }
         let attempt = AttemptResult(
             host: holder.session.host, generation: holder.generation,
             termination: report.termination,

@@ -17,8 +17,7 @@ struct OpaquePeerMessageTests {
         let messages: [OpaquePeerMessage] = [
             .sequence([1, 2, 3]),
             .audit(AuditBatch(entries: [.init(key: key, text: "stop", isData: false)])),
-            .port(.listRequest(2)), .port(.locationRequest(key)),
-            .port(.location(key, 2, try HostName("h1"))),
+            .port(.listRequest(2)),
             .deadlockProbe(.init(from: .init(key: key, token: 2))),
             .clearLockQueue(key),
             .hostProblems([HostProblem(.diskFull, "full")]), .space(.shortage(nil)),
@@ -30,7 +29,7 @@ struct OpaquePeerMessageTests {
             .space(.answer(id: 1, bytes: 9)),
         ]
         #expect(
-            messages.map(\.bytes.first) == [2, 3, 4, 4, 4, 5, 6, 9, 10, 10, 10, 10])
+            messages.map(\.bytes.first) == [2, 3, 4, 5, 6, 9, 10, 10, 10, 10])
         for message in messages {
             #expect(try OpaquePeerMessage(bytes: message.bytes) == message)
             if message != messages[0] {
@@ -41,9 +40,12 @@ struct OpaquePeerMessageTests {
             #expect(OpaquePeerMessage.isUrgent(message.bytes) == (message == messages[0]))
         }
         let port = PublishedPort(port: JobPort(.socket(ByteEqualString("/s"))), user: "app")
+        let refusal = KeyRefusal(status: 424, code: "c", summary: "s", why: "w", next: "n", exit: 3)
         let others: [OpaquePeerMessage] = [
             .port(.list([key: port])), .port(.listenErrors([key: "in use"], omitted: 2)),
-            .space(.storeMissing),
+            .space(.storeMissing), .port(.question(1, key, KeyQuestion(mayStart: true, after: 2))),
+            .port(.answer(1, KeyAnswer(port: port, state: .ready(2, try HostName("h1"))))),
+            .port(.answer(1, KeyAnswer(state: .pending(after: 2, refusal)))),
         ]
         // These messages have no version of their own.
         let envelope = Envelope(

@@ -5,6 +5,7 @@ import HoldfastNode
 import HoldfastPaxos
 import HoldfastRecords
 import HoldfastSessions
+import HoldfastSpec
 import Synchronization
 import TestSupport
 import Testing
@@ -247,6 +248,10 @@ struct APIServicesTests {
             client.receive(.learned(.key(key, before: nil, now: chosen)))
             let service = APIServices(
                 node: client, hostInfo: SingleHostCluster.info,
+                configuration: HostConfiguration(
+                    name: client.host, dataDirectory: "", logsDirectory: "",
+                    socket: "/nonexistent/holdfast.sock",
+                    guardSocket: "", listen: nil, users: .any),
                 sequences: IDSequenceAllocatorClient(commands: Mailbox(to: client.loop)))
             var text: [UInt8] = []
             _ = service.jobs.logs(

@@ -113,8 +113,10 @@ package enum FaultProfile: String, CaseIterable, Sendable {
             return settings
         case .templates:
             var settings = Self.short(seed, keys: 1, Self.queues(_:))
-            (settings.hasStoredTemplate, settings.convergencePhase) = (true, .seconds(40))
+            (settings.hasStoredTemplate, settings.convergencePhase) = (true, .seconds(45))
             (settings.tombstoneThreshold, settings.tombstoneGCInterval) = (1, .seconds(4))
+            // The last of four hosts is a non-voter.
+            if seed % 2 == 1 { settings.hostCount = 4 }
             return settings
         case .supervision: return Self.supervision(seed)
         case .members: return Self.members(seed)

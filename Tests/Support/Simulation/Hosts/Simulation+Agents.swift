@@ -57,6 +57,8 @@ extension Simulation {
         self.log(host, "agent", "is killed")
         self.hosts[host].node = nil
         self.controllers.agents[host] = nil
+        self.templates.agents[host] = nil
+        self.templates.callers.removeAll { $0.host == host }
         self.hosts[host].hungUntil = nil
         self.hosts[host].inbox = []
         self.hosts[host].wakesAt = nil
@@ -196,6 +198,7 @@ extension Simulation {
         case .launch(let name, let epoch, let spec):
             self.checkLaunchedJob(name, spec)
             self.checkHold(atLaunchOf: name)
+            self.assignPort(to: name, spec, on: host)
             self.launch(host, name, epoch, spec)
         case .respond(let id, _) where id >= ControllerWorkload.firstRequest: break
         case .respond(let id, let response) where id >= QueueWorkload.firstRequest:

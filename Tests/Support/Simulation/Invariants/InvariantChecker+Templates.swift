@@ -21,9 +21,13 @@ struct TemplateCheckerState: Sendable {
     var stopRequests: Set<String> = []
     /// The keys that the operator has asked to start, restart or delete.
     var startRequests: Set<String> = []
+    /// The number of times that each key has moved on to another host since its last start.
+    var relaunchCounts: [String: Int] = [:]
+    /// Whether all hosts agree on the voter that counts the keys.
+    var isLimitExact = false
 }
 
-/// The invariants of stored templates (I64 to I66).
+/// The invariants of stored templates (I64 to I66, I97).
 extension InvariantChecker {
     mutating func checkTemplate(_ key: String, _ record: KeyRecord, after before: KeyRecord) {
         guard key.hasPrefix(TemplateCheckerState.name) else { return }
@@ -33,6 +37,10 @@ extension InvariantChecker {
         } else {
             self.templates.keys[key] = record
             self.checkTemplateKey(key, record, after: before)
+        }
+        let activeCount = self.templates.keys.values.count { $0.job?.isStoppedByUser == false }
+        if self.templates.isLimitExact, activeCount > TemplateWorkload.limit {
+            self.fail(.keysStayWithinLimit, "the template has \(activeCount) keys")
         }
         let template = self.templates.template
         for (name, claim) in self.templates.claims where template.starts(claim.spec) {
@@ -55,6 +63,9 @@ extension InvariantChecker {
                 .stoppedKeysStayDown, "\(key) is no longer stopped, although no user started it")
         }
         if record.job?.spec != before.job?.spec { self.templates.failures[key] = nil }
+        if !before.shouldRun || record.lastRequest != before.lastRequest {
+            self.templates.relaunchCounts[key] = nil
+        }
         if let ended = before.holder, record.holder?.nonce != ended.nonce,
             let last = record.lastOutcome
         {
@@ -64,6 +75,15 @@ extension InvariantChecker {
                 last.termination != .neverStarted, !isRelaunched
             {
                 self.fail(.startsNeedCallers, "\(key) will run again without a caller")
+            }
+            let relaunchCount =
+                isRelaunched ? self.templates.relaunchCounts[key, default: 0] + 1 : 0
+            if last.termination != .neverStarted {
+                self.templates.relaunchCounts[key] = relaunchCount
+            }
+            // Each host but the last may fail twice.
+            if relaunchCount > 2 * (JobFailuresByHost.requiredHostCount - 1) {
+                self.fail(.startsNeedCallers, "\(key) is launched again and again without a caller")
             }
             let hasFailed = last.status == .failed && record.isFailedTemplateKey && !isRelaunched
             self.templates.failures[key] = hasFailed ? self.now : nil

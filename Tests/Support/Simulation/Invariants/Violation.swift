@@ -176,6 +176,10 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         case setIsExact = "I94"
         /// No `apply` repeats work that has succeeded, or lifts a stop by a new name.
         case workIsNotRepeated = "I95"
+        /// A port belongs to one run, until no route leads to it.
+        case portsAreExclusive = "I96"
+        /// Without faults, callers on all hosts together start no more keys than `max_instances`.
+        case keysStayWithinLimit = "I97"
         /// A view allocates each sequence number once, and none that a member knows to be in use.
         case allocatedOnce = "N3"
         /// A returned sequence number is durable on all members of the view.

@@ -122,6 +122,9 @@ extension Simulation {
         case .learned(let update):
             self.controllers.agents[host]?.cache.learn(update)
             self.controllers.agents[host]?.manager.observe(update)
+            _ = self.templates.agents[host]?.router.observe(update)
+        case .relayed(let bytes, let name):
+            return self.receive(relayed: bytes, from: name, on: host)
         case .evicted(let registers): self.controllers.agents[host]?.cache.remove(registers)
         case .membersChanged(let members): self.controllers.agents[host]?.cache.members = members
         case .calendarChanged(let key, let calendar):
@@ -138,11 +141,13 @@ extension Simulation {
         self.scheduleControllers(host)
     }
 
-    private mutating func scheduleControllers(_ host: Int) {
+    mutating func scheduleControllers(_ host: Int) {
         let now = self.hosts[host].clock.read(at: self.now)
-        guard let delay = self.controllers.agents[host]?.manager.nextWakeUp(after: now) else {
-            return
-        }
+        let delays = [
+            self.controllers.agents[host]?.manager.nextWakeUp(after: now),
+            self.templates.agents[host]?.router.nextWakeUp(after: now),
+        ]
+        guard let delay = delays.compactMap(\.self).min() else { return }
         self.wakeControllers(host, after: self.hosts[host].clock.realDuration(of: delay))
     }
 
@@ -189,6 +194,7 @@ extension Simulation {
                 return self.wakeControllers(host, after: .milliseconds(100))
             }
             self.reconcileControllers(host)
+            self.reconcileRouter(host)
             self.scheduleControllers(host)
         }
     }
@@ -216,7 +222,7 @@ extension Simulation {
                 }
                 self.log(host, "control", "replies to work \(id): \(Self.text(result))")
                 if case .location(let location) = result {
-                    self.receive(location, for: id)
+                    self.receive(location, for: id, on: host)
                 } else {
                     self.check(result, of: work, on: host)
                 }

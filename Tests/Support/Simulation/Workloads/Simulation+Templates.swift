@@ -4,16 +4,13 @@ import HoldfastGuardCore
 import HoldfastNode
 import HoldfastRecords
 
-/// The callers of a stored template's keys, and the port proxies that connect them.
+/// The callers of a stored template's keys.
 struct TemplateWorkload: Sendable {
     struct Caller: Sendable {
         let key: Key
+        let host: Int
         let givesUpAt: VirtualTime
-        /// The token of the last pending answer.
-        var after: Token?
-        /// The question to a voter that has no answer yet.
-        var question: ControllerOperationID?
-        /// The run that the caller was told of, which may have ended by the time it connects.
+        /// The run that the caller's proxy has chosen, which may have ended by the time it connects.
         var route: (run: RunID, host: Int, connectsAt: VirtualTime)?
     }
 
@@ -24,11 +21,19 @@ struct TemplateWorkload: Sendable {
         let endsAt: VirtualTime
     }
 
+    static let limit: UInt32 = 4
+
     let keys = (1...6).compactMap { try? Key("\(TemplateCheckerState.name)\($0)") }
     var callers: [Caller] = []
     var streams: [Stream] = []
-    /// The state of each host's proxy, which ends with its agent.
-    var admissions: [Int: [Key: RunAdmission]] = [:]
+    /// The routing of each agent.
+    var agents: [Int: RoutingAgent] = [:]
+    /// The port of each key's latest run on each host, which outlasts the agent.
+    var portFiles: [Int: [Key: (token: Token, port: UInt16)]] = [:]
+    /// The port on which each run listens.
+    var listeners: [RunID: UInt16] = [:]
+    /// The messages between routers, which the nodes relay as their indices.
+    var messages: [RoutingAgent.Message] = []
     /// The runs that a proxy has closed as idle, with their hosts.
     var idleRuns: [RunID: Int] = [:]
     var version = 0
@@ -48,12 +53,10 @@ extension Simulation {
                 self.operate(template)
             }
             for _ in 0..<self.drawCount(4) {
-                self.addCaller(of: self.random.pick(self.templates.keys))
+                self.addCaller(
+                    of: self.random.pick(self.templates.keys),
+                    on: self.random.below(self.hosts.count))
             }
-        }
-        for host in self.hosts.indices { self.stepProxy(host) }
-        self.templates.callers = exchange(&self.templates.callers, with: []).compactMap {
-            self.step($0)
         }
         for stream in exchange(&self.templates.streams, with: []) {
             guard self.now >= stream.endsAt || self.hosts[stream.host].children[stream.run] == nil
@@ -62,13 +65,19 @@ extension Simulation {
                 continue
             }
             let time = self.proxyTime(stream.host)
-            self.templates.admissions[stream.host]?[stream.key]?.closeStream(
+            self.templates.agents[stream.host]?.admissions[stream.key]?.closeStream(
                 to: stream.run.token, at: time)
         }
+        self.templates.callers = exchange(&self.templates.callers, with: []).compactMap {
+            self.step($0)
+        }
+        for host in self.hosts.indices { self.stepProxy(host) }
     }
 
-    private mutating func addCaller(of key: Key) {
-        self.templates.callers.append(.init(key: key, givesUpAt: self.now + .seconds(4)))
+    private mutating func addCaller(of key: Key, on host: Int) {
+        guard self.hosts[host].node != nil else { return }
+        self.templates.callers.append(
+            .init(key: key, host: host, givesUpAt: self.now + .seconds(4)))
     }
 
     // MARK: Operator
@@ -107,7 +116,7 @@ extension Simulation {
     private mutating func drawTemplate(isHealthy: Bool) -> JobSpec {
         self.templates.version += 1
         var spec = JobSpec(command: ["job", "\(self.templates.version)"])
-        (spec.maxInstances, spec.port) = (4, JobPort(.byKey))
+        (spec.maxInstances, spec.port) = (TemplateWorkload.limit, JobPort(.byKey))
         (spec.restart.delay, spec.stop.grace) = (.milliseconds(1500), .milliseconds(500))
         // Without an idle timeout, only the template's end stops a key.
         if isHealthy || self.random.chance(0.7) { spec.port?.idleTimeout = .milliseconds(250) }
@@ -121,7 +130,7 @@ extension Simulation {
         return spec
     }
 
-    /// Ends the keys of the earlier versions, and then lets one more caller come.
+    /// Ends the keys of the earlier versions, lets two single callers come, and then one for each key on all hosts.
     private mutating func finishTemplate(_ template: Key) {
         let due = self.faultsEndedAt + Self.finalRunDelay + .seconds(3) * self.templates.finalStep
         guard self.now >= due else { return }
@@ -131,7 +140,13 @@ extension Simulation {
             self.sendLater(
                 .change(template, .declare(self.drawTemplate(isHealthy: true))), nil, on: 0)
         case 2: self.sendLater(.change(template, .restart), nil, on: 0)
-        case 5, 6: self.addCaller(of: self.templates.keys[0])
+        case 5, 6:
+            self.addCaller(of: self.templates.keys[0], on: self.random.below(self.hosts.count))
+        case 7:
+            self.checker.templates.isLimitExact = true
+            for (index, key) in self.templates.keys.enumerated() {
+                self.addCaller(of: key, on: index % self.hosts.count)
+            }
         default: break
         }
     }
@@ -147,6 +162,11 @@ extension Simulation {
                 self.checker.fail(.keysAreForgotten, "\(key) remains without a caller")
             }
         }
+        for (host, files) in self.templates.portFiles.sorted(by: { $0.key < $1.key })
+        where self.hosts[host].node != nil {
+            guard let key = files.keys.min() else { continue }
+            self.checker.fail(.keysAreForgotten, "\(self.names[host]) keeps the port of \(key)")
+        }
         if self.templates.servedAt.map({ $0 < self.faultsEndedAt + Self.finalRunDelay }) != false {
             self.checker.fail(
                 .liveness, "the last callers of \(self.templates.keys[0]) were not served")
@@ -158,38 +178,28 @@ extension Simulation {
     /// Returns the caller after its next step, or `nil` if it is connected or has given up.
     private mutating func step(_ caller: TemplateWorkload.Caller) -> TemplateWorkload.Caller? {
         var caller = caller
-        guard self.now < caller.givesUpAt else { return nil }
+        guard self.now < caller.givesUpAt else {
+            if self.checker.templates.isLimitExact {
+                self.checker.fail(
+                    .liveness,
+                    "a caller of \(caller.key) on \(self.names[caller.host]) got no answer")
+            }
+            return nil
+        }
         if let route = caller.route {
             guard self.now >= route.connectsAt else { return caller }
             guard !self.connect(caller.key, route.run, on: route.host) else { return nil }
-            (caller.route, caller.after) = (nil, nil)
-        }
-        let voters = self.hosts.indices.filter {
-            self.hosts[$0].node?.value.isVoter == true && !self.hosts[$0].isHung
-        }
-        guard caller.question == nil, !voters.isEmpty else { return caller }
-        self.submit(.locate(caller.key, after: caller.after), on: self.random.pick(voters))
-        caller.question = self.controllers.lastWork
-        return caller
-    }
-
-    mutating func receive(_ location: KeyLocation, for id: ControllerOperationID) {
-        guard let index = self.templates.callers.firstIndex(where: { $0.question == id }) else {
-            return
-        }
-        var caller = self.templates.callers.remove(at: index)
-        caller.question = nil
-        switch location {
-        case .ready(let token, let name):
+            caller.route = nil
+            self.templates.agents[caller.host]?.refused.insert(caller.key)
+        } else if let route = self.templates.agents[caller.host]?.routes[caller.key],
+            let host = route.host.flatMap(self.names.firstIndex)
+        {
             let isLate = !self.haveFaultsEnded && self.random.chance(0.3)
             let delay = isLate ? self.random.duration(upTo: .seconds(3)) : .zero
-            caller.route = self.names.firstIndex(of: name).map {
-                (RunID(key: caller.key.text, token: token), $0, self.now + delay)
-            }
-        case .pending(let after): caller.after = after
-        case .ended, .down, .templateIsStopped, .templateIsFull: return
+            caller.route = (RunID(key: caller.key.text, token: route.token), host, self.now + delay)
+            if !isLate { return self.step(caller) }
         }
-        self.templates.callers.append(caller)
+        return caller
     }
 
     // MARK: Proxies
@@ -198,26 +208,23 @@ extension Simulation {
         self.hosts[host].clock.read(at: self.now).clocks.monotonicNanoseconds
     }
 
-    /// Returns the record of a key's run that a host's proxy has a local route to.
-    private func localRoute(of key: Key, on host: Int) -> KeyRecord? {
-        guard let cache = self.controllers.agents[host]?.cache,
-            let record = cache.keys[key]?.record,
-            cache.readyHost(of: record) == self.names[host], !self.hosts[host].isHung,
-            let health = self.hosts[host].node?.value.health(
-                at: self.hosts[host].clock.read(at: self.now)),
-            record.holder?.session == health.openSession, !health.stoppingRuns.contains(key)
-        else { return nil }
-        return record
-    }
-
-    /// Opens a stream if the run's host accepts it, and checks it (I63).
+    /// Opens a stream if the run's host accepts it, and checks it (I63, I96).
     private mutating func connect(_ key: Key, _ run: RunID, on host: Int) -> Bool {
-        guard let record = self.localRoute(of: key, on: host),
-            self.templates.admissions[host]?[key]?.openStream(to: run.token) == true
+        guard !self.hosts[host].isHung, let route = self.templates.agents[host]?.routes[key],
+            let port = self.templates.agents[host]?.targets[key]
         else { return false }
-        if record.token != run.token {
-            self.checker.fail(.streamsAreSpared, "a stream to \(run) reaches run \(record.token)")
-        } else if self.templates.idleRuns[run] != nil, self.hosts[host].children[run] != nil {
+        let listening = self.hosts[host].children.keys.filter {
+            self.templates.listeners[$0] == port
+        }
+        guard !listening.isEmpty,
+            self.templates.agents[host]?.admissions[key]?.openStream(to: run.token) == true
+        else { return false }
+        if route.token != run.token {
+            self.checker.fail(.streamsAreSpared, "a stream to \(run) reaches run \(route.token)")
+        } else if listening != [run] {
+            self.checker.fail(
+                .portsAreExclusive, "a stream to \(run) reaches a port of another run")
+        } else if self.templates.idleRuns[run] != nil {
             self.checker.fail(
                 .streamsAreSpared, "a stream reaches \(run), which is stopped as idle")
         }
@@ -229,28 +236,53 @@ extension Simulation {
     }
 
     private mutating func stepProxy(_ host: Int) {
+        guard !self.hosts[host].isHung else { return }
         for key in self.templates.keys {
-            guard let record = self.localRoute(of: key, on: host) else { continue }
-            var admission = self.templates.admissions[host]?[key] ?? RunAdmission()
-            admission.serve(record.token, at: self.proxyTime(host))
-            if let timeout = record.job?.spec.port?.idleTimeout {
-                admission.closeIfIdle(for: timeout, at: self.proxyTime(host))
-            }
-            self.templates.admissions[host, default: [:]][key] = admission
-            guard admission.isClosed else { continue }
-            let run = RunID(key: key.text, token: record.token)
-            if self.templates.streams.contains(where: { $0.run == run }) {
-                self.checker.fail(.streamsAreSpared, "\(run) is stopped as idle during a stream")
-            }
-            self.templates.idleRuns[run] = host
-            self.log(host, "proxy", "closes \(run) as idle")
-            self.deliverToAgent(host, .runClosedAsIdle(key, record.token))
+            self.reportCallers(of: key, on: host)
+            self.closeIfIdle(key, on: host)
         }
     }
 
-    /// Ends the streams of an agent, and the idle stops that its guard has not received.
+    /// Tells a host's router what its proxy would about the callers of a key.
+    private mutating func reportCallers(of key: Key, on host: Int) {
+        guard let agent = self.templates.agents[host] else { return }
+        let hasCallers = self.templates.callers.contains { $0.key == key && $0.host == host }
+        let route = agent.routes[key]
+        if hasCallers, route?.host == nil || agent.refused.contains(key) {
+            guard self.templates.agents[host]?.awaited.insert(key).inserted == true else { return }
+            self.route(.clientsWait(key, mayStart: true), on: host)
+        } else if self.templates.agents[host]?.awaited.remove(key) != nil {
+            self.route(.clientsLeft(key), on: host)
+        } else if !hasCallers, route != nil, route?.localRun == nil, self.random.chance(0.1) {
+            self.templates.agents[host]?.routes[key] = nil
+            self.route(.routeUnused(key), on: host)
+        }
+        if !hasCallers { self.templates.agents[host]?.refused.remove(key) }
+    }
+
+    private mutating func closeIfIdle(_ key: Key, on host: Int) {
+        guard let route = self.templates.agents[host]?.routes[key], let local = route.localRun
+        else { return }
+        var admission = self.templates.agents[host]?.admissions[key] ?? RunAdmission()
+        if let timeout = local.spec.port?.idleTimeout {
+            admission.closeIfIdle(for: timeout, at: self.proxyTime(host))
+        }
+        self.templates.agents[host]?.admissions[key] = admission
+        guard admission.isClosed else { return }
+        let run = RunID(key: key.text, token: route.token)
+        if self.templates.streams.contains(where: { $0.run == run }) {
+            self.checker.fail(.streamsAreSpared, "\(run) is stopped as idle during a stream")
+        }
+        self.templates.idleRuns[run] = host
+        self.log(host, "proxy", "closes \(run) as idle")
+        self.deliverToAgent(host, .runClosedAsIdle(key, route.token))
+    }
+
+    /// Ends the callers and the streams of an agent, and the idle stops that its guard has not received.
     mutating func resetProxy(_ host: Int) {
-        self.templates.admissions[host] = nil
+        guard self.settings.hasStoredTemplate else { return }
+        self.startRouter(host)
+        self.templates.callers.removeAll { $0.host == host }
         self.templates.streams.removeAll { $0.host == host }
         self.templates.idleRuns = self.templates.idleRuns.filter {
             $0.value != host || self.hosts[host].children[$0.key]?.isStopping == true
