@@ -131,6 +131,7 @@ package final class APILoopState {
         case .guardRuns(let runs):
             let pairs = runs.compactMap { run in (try? Key(run.key)).map { ($0, run.token) } }
             self.services.routing.receive(.guardHasRuns(Dictionary(pairs, uniquingKeysWith: max)))
+        case .runExited(let run, let exit): self.services.routing.runDidExit(run, exit)
         case .disconnected: self.services.routing.receive(.hostDisconnected)
         case .lock(let id, let update): self.services.locks.handle(update, for: id)
         case .relayed(let bytes, let host):

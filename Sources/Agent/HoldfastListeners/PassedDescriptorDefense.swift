@@ -76,8 +76,7 @@ package enum PassedDescriptorDefense {
     /// Returns how many bytes can be read safely, 0 at end of file, or -1.
     ///
     /// A peek leaves descriptors in the queue, and reports them as truncated control data.
-    fileprivate static func peek(at socket: CInt, into buffer: UnsafeMutableRawBufferPointer) -> Int
-    {
+    static func peek(at socket: CInt, into buffer: UnsafeMutableRawBufferPointer) -> Int {
         var part = iovec(iov_base: buffer.baseAddress, iov_len: buffer.count)
         return withUnsafeMutablePointer(to: &part) {
             var message = msghdr()

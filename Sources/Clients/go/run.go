@@ -43,7 +43,8 @@ func (c *Client) Run(ctx context.Context, key string, spec Spec) (Process, error
 
 // Connect connects to the port or socket of a job on any host, and starts the job if it is on demand.
 // A stored template starts its key. The connection is a *net.UnixConn. It never leads to the process
-// of another key, and an interruption looks like its end.
+// of another key. io.EOF means that the job has closed it, and after any other end Read fails with
+// syscall.ECONNRESET.
 //
 // It waits up to the timeout of the job's port, or until ctx ends. It fails with ErrNotFound,
 // ErrPermissionDenied without a grant, ErrConflict if the job is stopped, ErrNotReady if it has failed

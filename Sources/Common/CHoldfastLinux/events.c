@@ -21,7 +21,7 @@ int holdfast_epoll_add(int epoll, int fd, uint64_t data, bool urgent) {
 }
 
 int holdfast_epoll_add_edge_triggered(int epoll, int fd) {
-    struct epoll_event event = {.events = EPOLLIN | EPOLLET};
+    struct epoll_event event = {.events = EPOLLIN | EPOLLET, .data.u64 = (uint64_t)fd};
     return result_of(epoll_ctl(epoll, EPOLL_CTL_ADD, fd, &event));
 }
 

@@ -115,14 +115,32 @@ static void discard(int fd) {
     discarded_count++;
 }
 
-static void close_connection(int fd) {
+/*
+ * Closes a connection unless it has descriptors in its queue, and returns whether it has.
+ *
+ * The last unread byte stays, so that the peer gets ECONNRESET as it does without a keeper.
+ */
+static bool close_if_harmless(int fd) {
     /* After the shutdown, no descriptor can arrive. Descriptors always arrive with data. */
-    int unread = 1;
     shutdown(fd, SHUT_RD);
-    if (ioctl(fd, FIONREAD, &unread) == 0 && unread == 0) {
-        close(fd);
-        return;
+    int unread;
+    while (ioctl(fd, FIONREAD, &unread) == 0) {
+        char bytes[4096];
+        struct iovec part = {.iov_base = bytes, .iov_len = sizeof bytes};
+        struct msghdr message = {.msg_iov = &part, .msg_iovlen = 1};
+        ssize_t count = unread == 0 ? 0 : recvmsg(fd, &message, MSG_PEEK | MSG_DONTWAIT);
+        if (message.msg_flags & MSG_CTRUNC) return false;
+        if (count == unread) {
+            close(fd);
+            return true;
+        }
+        if (count <= 0 || recv(fd, bytes, (size_t)count, MSG_DONTWAIT) != count) return false;
     }
+    return false;
+}
+
+static void close_connection(int fd) {
+    if (close_if_harmless(fd)) return;
     shutdown(fd, SHUT_RDWR);
     discard(fd);
     while (discarded_count >= (discarding_threads == 0 ? 1 : discard_batch)) {
@@ -140,7 +158,9 @@ static void close_connection(int fd) {
 static void stop(void) {
     for (uint32_t slot = 0; slot < slot_count; slot++) {
         int fd = slots[slot].fd;
-        if (slots[slot].kind == HOLDFAST_KEEPER_CONNECTION) shutdown(fd, SHUT_RDWR);
+        if (slots[slot].kind == HOLDFAST_KEEPER_CONNECTION && !close_if_harmless(fd)) {
+            shutdown(fd, SHUT_RDWR);
+        }
         if (slots[slot].kind != HOLDFAST_KEEPER_LISTENER) continue;
         /* The next agent may inherit the listener, so it must not be shut down. */
         holdfast_close_in_background(fd);

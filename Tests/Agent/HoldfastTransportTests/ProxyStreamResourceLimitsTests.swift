@@ -31,9 +31,10 @@ struct ProxyStreamResourceLimitsTests {
             let address = try SocketAddress(ipAddress: "127.0.0.1", port: Int(self.number))
             self.listeners = try loop.submit {
                 let proxy = PortProxy(
-                    host: host, security: security, loop: loop, report: { _ in },
+                    host: host, security: security, loop: loop, processes: LiveProcesses(),
+                    report: { _ in },
                     serveAPI: { close($0) },
-                    socketBelongsToRun: { _, _ in true }, onMemoryFreed: onMemoryFreed)
+                    onMemoryFreed: onMemoryFreed)
                 var route = PortProxy.Route(token: 1)
                 (route.host, route.targets) = (host, [PortProxy.mainPort: target])
                 proxy.set(route, of: key)
@@ -82,9 +83,14 @@ struct ProxyStreamResourceLimitsTests {
         func stop() {
             try? self.loop.submit { [listeners, key] in
                 listeners.value.update([key: nil])
-                listeners.value.proxy.set(PortProxy.Route(token: .max), of: key)
+                listeners.value.proxy.abortStreams(to: listeners.value.proxy.host)
             }.wait()
         }
+    }
+
+    private struct LiveProcesses: RunProcessInspector {
+        func listener(of socket: CInt, inRun mainProcessID: Int32) -> Int32? { mainProcessID }
+        func isExiting(_ processID: Int32) -> Bool { false }
     }
 
     private static let block = (0..<65_536).map { UInt8($0 % 251) }

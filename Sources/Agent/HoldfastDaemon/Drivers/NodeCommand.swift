@@ -71,6 +71,8 @@ package indirect enum NodeNotification: Sendable {
     case guardProcess(Int32?)
     /// The runs that the guard has when it connects.
     case guardRuns([RunID])
+    /// All processes of a run are gone.
+    case runExited(RunID, RunExit)
     case refreshed(UInt64)
     case event(ClusterEventLogEntry, at: WallTime)
     case lock(LockID, LockUpdate)

@@ -491,6 +491,7 @@ package final class NodeDriver {
             self.stuckKeys = []
             self.notify(.guardProcess(self.guardChannel?.processID))
         }
+        if case .exited(let name, let exit) = report { self.notify(.runExited(name, exit)) }
         if case .controlled(_, let request, let result) = report {
             self.notify(.controlled(request: request, result))
         }

@@ -47,14 +47,12 @@ final class KeyRouterDriver {
         let this = NIOLoopBound(self, eventLoop: self.node.loop)
         let box = self.node.portListeners
         box.eventLoop.execute { [host = self.node.host, logLoop = self.node.logs.loop] in
-            let proxy = PortProxy(host: host, security: security, loop: box.eventLoop) { event in
+            let proxy = PortProxy(
+                host: host, security: security, loop: box.eventLoop, processes: RunProcesses()
+            ) { event in
                 this.eventLoop.execute { this.value.receive(fromProxy: event) }
             } serveAPI: {
                 serveAPI($0)
-            } socketBelongsToRun: { socket, processID in
-                APIClientIdentity.of(socket: socket).map {
-                    ProcessAncestry.isListener($0.processID, userID: $0.userID, inRun: processID)
-                } ?? false
             } onMemoryFreed: {
                 // Trimming the heap is slow, so it runs on the log loop, which has no urgent work.
                 logLoop.execute {
@@ -115,6 +113,19 @@ final class KeyRouterDriver {
             }
         case .answer(let id, let answer): self.receive(.answer(id, answer, from: host))
         }
+    }
+
+    /// Tells the proxy how a run has ended, which decides how its connections end (C43).
+    func runDidExit(_ run: RunID, _ exit: RunExit) {
+        guard let key = try? Key(run.key), self.router.ports.isHeld(by: key, run.token) else {
+            return
+        }
+        var isClean = false
+        if exit.cause == .natural, case .exited(let code) = exit.status {
+            isClean = (self.node.cache.keys[key]?.record.job?.spec.successCodes ?? [0]).contains(
+                code)
+        }
+        self.onProxy { [isClean] in $0.runDidExit(key, run.token, isClean: isClean) }
     }
 
     /// Assigns the TCP ports on which a run must listen, and continues the launch.
@@ -191,6 +202,7 @@ final class KeyRouterDriver {
             self.node.send(.port(.question(id, key, question)), to: voter)
         case .reply(let number, let answer): self.replyHandlers.removeValue(forKey: number)?(answer)
         case .setRoute(let key, let route): self.set(route, of: key)
+        case .abortStreams(let host): self.onProxy { $0.abortStreams(to: host) }
         case .explainWait(let key, let refusal):
             self.onProxy { [refusal = APIFailure(refusal).clientRefusal] in
                 $0.explainWait(for: key, with: refusal)
@@ -207,6 +219,8 @@ final class KeyRouterDriver {
         converted.host = route.host
         if let run = route.localRun {
             converted.processID = run.processID
+            converted.areProcessesVisible = ProcStat.hasMemory(run.processID)
+            converted.serverProcessID = RunProcesses.server(below: run.processID)
             converted.idleTimeout = run.spec.port?.idleTimeout
             converted.targets = self.reservations.addresses(of: key, route.token, run.spec)
         }

@@ -48,7 +48,8 @@ final class JobConnections {
     private let proxy: PortProxy
     private var visitors: [ObjectIdentifier: Visitor] = [:]
     private var queues: [UInt16: ConnectQueue] = [:]
-    private var endpoints: [ObjectIdentifier: (end: ProxySocketEndpoint, token: Token)] = [:]
+    private var endpoints:
+        [ObjectIdentifier: (end: ProxySocketEndpoint, token: Token, host: HostName)] = [:]
     private var admission = RunAdmission()
     /// Whether the clients that were last reported as waiting may start the job, or `nil` if none were.
     private var reportedDemand: Bool?
@@ -73,13 +74,16 @@ final class JobConnections {
             self.admission.serve(route.token, at: self.lastUse.nanoseconds)
         }
         if route.host != nil { self.timeoutRefusal = nil }
-        for (endpoint, token) in self.endpoints.values {
+        for (endpoint, token, _) in self.endpoints.values {
             if endpoint.onConnectResult != nil, token != route.token || route.host == nil {
                 // No data from this client has been sent yet, so it can wait for the next run.
                 endpoint.peer?.handle(.reset)
                 endpoint.handle(.reset)
             } else if token < route.token {
-                endpoint.runDidEnd()
+                // The guard reports an exit before the key can have another run, unless it has died.
+                endpoint.runDidExit(isClean: false)
+            } else if route.host == self.proxy.host, route.processID != previous.processID {
+                endpoint.judge?.follow(route.areProcessesVisible ? route.processID : nil)
             }
         }
         for queue in self.queues.values {
@@ -89,6 +93,19 @@ final class JobConnections {
             self.connectWaitingClients(of: queue)
         }
         self.decideVisitors()
+    }
+
+    func runDidExit(_ token: Token, isClean: Bool) {
+        for stream in self.endpoints.values where stream.token == token {
+            stream.end.runDidExit(isClean: isClean)
+        }
+    }
+
+    func abortStreams(to host: HostName) {
+        for stream in self.endpoints.values
+        where stream.host == host && stream.end.onConnectResult == nil {
+            stream.end.abort()
+        }
     }
 
     // MARK: Clients
@@ -165,7 +182,7 @@ final class JobConnections {
         {
             guard !client.isClosed else { continue }
             queue.connectingCount += 1
-            self.endpoints[ObjectIdentifier(client)] = (client, self.route.token)
+            self.endpoints[ObjectIdentifier(client)] = (client, self.route.token, host)
             if client.followsRoute {
                 let hasHeader = self.route.keyPort?.hasProxyHeader == true
                 client.header = hasHeader ? ProxyProtocolHeader.bytes(from: nil, to: nil) : nil
@@ -214,7 +231,7 @@ final class JobConnections {
             return nil
         }
         endpoint.share = self.share
-        self.endpoints[ObjectIdentifier(endpoint)] = (endpoint, token)
+        self.endpoints[ObjectIdentifier(endpoint)] = (endpoint, token, self.proxy.host)
         endpoint.onClose = {
             self.lastUse = .now()
             self.endpoints[ObjectIdentifier(endpoint)] = nil

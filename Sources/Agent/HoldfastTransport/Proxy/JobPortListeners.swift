@@ -217,7 +217,7 @@ package final class JobPortListeners {
             client.header = ProxyProtocolHeader.bytes(
                 from: channel.remoteAddress, to: channel.localAddress)
         }
-        try client.attach(to: channel)
+        try client.attach(to: channel, isUnixClient: port.address?.pathname != nil && extra == nil)
         // The channel does not become active until the next event loop iteration.
         channel.eventLoop.assumeIsolated().execute {
             guard !client.isClosed else { return client.reset() }

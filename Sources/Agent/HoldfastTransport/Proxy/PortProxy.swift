@@ -45,7 +45,7 @@ package final class PortProxy {
     private let security: PeerTLSContext
     let report: (Event) -> Void
     private let serveAPI: (_ socket: CInt) -> Void
-    private let socketBelongsToRun: (_ socket: CInt, _ processID: Int32) -> Bool
+    let processes: any RunProcessInspector
     private var jobs: [Key: JobConnections] = [:]
     /// The share of the memory pool that all attached runs and requests use together.
     private let agentShare = ProxyStreamResourceLimits.JobShare()
@@ -70,15 +70,14 @@ package final class PortProxy {
     ///   - host: The name of this host.
     ///   - security: This host's TLS credentials.
     ///   - loop: The event loop on which all calls are made.
+    ///   - processes: The source of facts about the processes of runs.
     ///   - report: Receives what the source of the routes must know.
     ///   - serveAPI: Takes ownership of a socket that carries the requests of another member.
-    ///   - socketBelongsToRun: Returns whether the given process, or one of its descendants, is
-    ///     listening at the other end of a Unix socket.
     ///   - onMemoryFreed: Called a few seconds after the streams have freed a large amount of memory.
     package init(
         host: HostName, security: PeerTLSContext, loop: any EventLoop,
+        processes: any RunProcessInspector,
         report: @escaping (Event) -> Void, serveAPI: @escaping (_ socket: CInt) -> Void,
-        socketBelongsToRun: @escaping (_ socket: CInt, _ processID: Int32) -> Bool,
         onMemoryFreed: @escaping () -> Void
     ) {
         self.host = host
@@ -86,7 +85,7 @@ package final class PortProxy {
         self.loop = loop
         self.report = report
         self.serveAPI = serveAPI
-        self.socketBelongsToRun = socketBelongsToRun
+        self.processes = processes
         self.budget = ProxyStreamResourceLimits(loop: loop, onMemoryFreed: onMemoryFreed)
     }
 
@@ -110,6 +109,16 @@ package final class PortProxy {
     package func set(_ route: Route, of key: Key) {
         guard route.host != nil || self.jobs[key] != nil else { return }
         self.connections(for: key).set(route)
+    }
+
+    /// Notes that all processes of a run on this host are gone, and whether it has ended by itself with success.
+    package func runDidExit(_ key: Key, _ token: Token, isClean: Bool) {
+        self.jobs[key]?.runDidExit(token, isClean: isClean)
+    }
+
+    /// Aborts the streams to the runs of a host whose session has ended (C10).
+    package func abortStreams(to host: HostName) {
+        for job in self.jobs.values { job.abortStreams(to: host) }
     }
 
     /// Turns away the clients that wait for a job, because nothing will start it.
@@ -233,7 +242,12 @@ package final class PortProxy {
         else { return client.handle(.reset) }
         endpoint.isJob = true
         (endpoint.peer, client.peer) = (client, endpoint)
-        endpoint.mayForward = { .now() < self.leaseDeadline }
+        let judge = ClosureJudge(
+            mainProcessID: job.route.areProcessesVisible ? job.route.processID : nil, self)
+        judge.serverProcessID = job.route.serverProcessID
+        endpoint.judge = judge
+        // A run that has exited can add nothing to its answer.
+        endpoint.mayForward = { judge.hasExitedCleanly != nil || .now() < self.leaseDeadline }
         self.connect(endpoint, to: target, ofRun: job.route.processID)
     }
 
@@ -249,15 +263,22 @@ package final class PortProxy {
                 try bound.value.1.attach(to: channel)
             }
         }.connect(to: target).assumeIsolated().whenComplete { result in
-            // Verify the listener, because the path could lead to any socket that the agent can
-            // access, including its own.
-            let isExpectedSocket = try? result.get().pipeline.syncOperations
-                .withUnsafeTransportIfAvailable(
-                    of: CInt.self
-                ) {
-                    target.pathname == nil || self.socketBelongsToRun($0, processID)
-                }
-            guard isExpectedSocket == true, !endpoint.isClosed else { return endpoint.reset() }
+            guard case .success(let channel) = result, !endpoint.isClosed else {
+                return endpoint.reset()
+            }
+            var server = endpoint.judge?.serverProcessID
+            if target.pathname != nil {
+                // Verify the listener, because the path could lead to any socket that the agent can
+                // access, including its own.
+                server =
+                    try? channel.withSocketDescriptor {
+                        self.processes.listener(of: $0, inRun: processID)
+                    } ?? nil
+                guard server != nil else { return endpoint.reset() }
+            }
+            endpoint.judge?.serverProcessID = server.flatMap {
+                $0 == processID || self.processes.isExiting($0) ? nil : $0
+            }
             endpoint.peer?.handle(.accepted)
             endpoint.open()
         }

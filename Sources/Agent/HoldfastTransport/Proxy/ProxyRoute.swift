@@ -17,8 +17,6 @@ extension PortProxy {
         }
 
         /// The fencing token of the current run.
-        ///
-        /// Streams to runs with a lower token are closed.
         package var token: Token
         /// The host of the run, or `nil` while no run can accept connections.
         package var host: HostName?
@@ -29,6 +27,10 @@ extension PortProxy {
         /// The key is `PortProxy.mainPort`, or the number at which clients reach an extra port.
         package var targets: [UInt16: SocketAddress] = [:]
         package var processID: Int32 = 0
+        /// The process that listens, if the main process is only its wrapper.
+        package var serverProcessID: Int32?
+        /// Whether the agent can see the run's processes, which a mount option of /proc can prevent.
+        package var areProcessesVisible = false
         /// How long the run may have no connection before it counts as idle, if it is on this host.
         package var idleTimeout: Duration?
 

@@ -5,12 +5,21 @@ internal import NIOCore
 /// A stream endpoint that is backed by the socket of a client or a job.
 ///
 /// It uses credit-based flow control: it reads only as many bytes as its peer has granted, and
-/// grants credit from the host's ``ProxyStreamResourceLimits``. Each direction closes independently. An aborted
-/// stream ends with a TCP reset, so that truncated data is not mistaken for a complete response.
+/// grants credit from the host's ``ProxyStreamResourceLimits``. Each direction closes independently.
+/// A client reads an end of file only if the job has closed the connection itself (C43). Any other end
+/// is a reset, which a client of a Unix socket gets through `UnreadByte`.
 final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
+
+    /// What is known about the remote end's close of the socket.
+    private enum Closure {
+        case notSeen
+        case awaitingJudge
+        case deliberate
+        case byDeath
+    }
 
     /// The minimum credit that is required to read from the socket, in bytes.
     private static let minimumReadBytes = ProxyStreamFrame.initialWindow / 4
@@ -44,6 +53,10 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
     var onClose: (() -> Void)?
     /// Returns whether data read from this socket may still be forwarded.
     var mayForward: () -> Bool = { true }
+    /// The judge of a job's end of file. Without one, every end of file is forwarded.
+    var judge: ClosureJudge?
+    /// The reader of a Unix client, which replaces NIO's reads until the answer is complete.
+    private(set) var unreadByte: UnreadByte?
 
     private let budget: ProxyStreamResourceLimits
     private var context: ChannelHandlerContext?
@@ -81,17 +94,23 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
     private var isFlushDue = false
     private var wantsToRead = true
     private var (hasSentEnd, hasReceivedEnd) = (false, false)
-    /// Whether the job has finished its response, although some of it may still be in flight.
-    private var isResponseComplete = false
-    /// Whether the job's run has ended, so that the stream stays open only to deliver a completed
-    /// response.
-    private var hasRunEnded = false
+    private var isHoldingByte = false
+    private var closure = Closure.notSeen
+    /// Whether all bytes before the end of file have been forwarded.
+    private var hasReadAll = false
+    /// Whether the peer has aborted the stream, which is reset once the client has the earlier bytes.
+    private var isCut = false
 
     /// Creates an endpoint that is not attached to a channel yet.
     init(budget: ProxyStreamResourceLimits) { self.budget = budget }
 
     /// Adds this endpoint to `channel` as its last handler, and configures the socket.
-    func attach(to channel: any Channel) throws {
+    func attach(to channel: any Channel, isUnixClient: Bool = false) throws {
+        if isUnixClient {
+            self.unreadByte = try UnreadByte(of: channel)
+            self.unreadByte?.notify(self.resumeReading)
+            self.isHoldingByte = true
+        }
         let this = NIOLoopBound(self, eventLoop: channel.eventLoop)
         try CloseOnErrorReceiveBufferAllocator.install(
             on: channel, readBytes: ProxyStreamFrame.maxDataBytes,
@@ -120,9 +139,10 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
     private func forward(_ frame: ProxyStreamFrame) {
         guard self.isOpen else { return self.earlyFrames.append(frame) }
         guard self.mayForward() else { return self.reset() }
-        // A run that has ended must not receive more data from its client (C10).
-        if self.isJob || !self.hasRunEnded { self.peer?.handle(frame) }
+        self.peer?.handle(frame)
     }
+
+    private var hasRunEnded: Bool { self.judge?.hasExitedCleanly != nil }
 
     // MARK: Frames from the peer
 
@@ -130,9 +150,10 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
         switch frame {
         case .open, .attach, .api: self.reset()
         case .accepted: self.onConnectResult.take()?(true)
-        case .data where self.isJob && self.hasRunEnded,
-            .endOfStream where self.isJob && self.hasRunEnded:
-            break
+        // A run that has ended must not receive more data (C10), and the kernel would drop its answer.
+        case .data(let bytes) where self.hasRunEnded || self.context == nil:
+            self.peer?.handle(.grantCredit(bytes.readableBytes))
+        case .endOfStream where self.hasRunEnded, .responseComplete: break
         case .data(let bytes): self.enqueue(bytes)
         case .grantCredit(let count):
             self.credit += count
@@ -141,22 +162,23 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
         case .releaseCredit(let count):
             let unused = count + exchange(&self.writtenBytes, with: 0)
             self.window = self.budget.resize(self.window, to: 0, unused: unused, in: self.share)
-        case .responseComplete: self.isResponseComplete = true
         case .endOfStream:
             self.writeUnsent()
             if self.isFramed { self.write(ByteBuffer(integer: UInt32(0)), payloadBytes: 0) }
             self.scheduleFlush()
             self.hasReceivedEnd = true
-            if self.hasRunEnded { self.runDidEnd() } else { self.closeOutputIfDrained() }
+            self.closeOutputIfDrained()
         case .reset:
             self.peer = nil
             if let onConnectResult = self.onConnectResult.take() { return onConnectResult(false) }
-            // A complete response is still written to the socket.
-            guard !self.hasReceivedEnd else { return self.closeOutputIfDrained() }
+            self.isCut = !self.hasReceivedEnd
             // Flush first, because a job that rejects a request may have sent an error message.
             self.writeUnsent()
             self.context?.flush()
-            self.reset()
+            guard !self.isCut || !self.isJob else { return self.reset() }
+            self.closeOutputIfDrained()
+            // The client may read only after it has written all of its request.
+            self.resumeReading()
         }
     }
 
@@ -228,20 +250,39 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
     private func closeOutputIfDrained() {
         let isDone = self.hasSentEnd || self.peer == nil
         guard let context else { return isDone ? self.tearDown() : () }
-        guard self.hasReceivedEnd, self.pendingWrites == 0 else { return }
+        guard self.pendingWrites == 0 else { return }
+        guard !self.isCut else { return self.resetOnceDelivered() }
+        guard self.hasReceivedEnd else { return }
         context.channel.setResetOnClose(false)
+        if isDone { self.unreadByte?.discardInput() } else { self.unreadByte?.release() }
+        let wasHolding = exchange(&self.isHoldingByte, with: false)
         context.close(mode: isDone ? .all : .output, promise: nil)
+        if wasHolding, !isDone { self.resumeReading() }
     }
 
-    /// Ends the stream because the job's run has ended.
-    ///
-    /// A complete response is still delivered.
-    func runDidEnd() {
-        self.hasRunEnded = true
-        if self.isJob ? self.drainSocket != nil : self.isResponseComplete && !self.hasReceivedEnd {
-            return
+    /// Resets a client once its TCP has acknowledged all bytes, because a reset discards the others.
+    private func resetOnceDelivered(nextDelay: TimeAmount = .milliseconds(1)) {
+        guard let context, !self.isClosed else { return }
+        var count: CInt = 0
+        if context.localAddress?.port != nil {
+            _ = try? context.channel.withSocketDescriptor { ioctl($0, UInt(TIOCOUTQ), &count) }
         }
-        guard self.hasReceivedEnd else { return self.reset() }
+        guard count > 0 else { return self.reset() }
+        context.eventLoop.assumeIsolated().scheduleTask(in: nextDelay) {
+            self.resetOnceDelivered(nextDelay: min(nextDelay * 2, .seconds(1)))
+        }
+    }
+
+    /// Notes the exit of the job's run, after which the stream only delivers what the job has written.
+    func runDidExit(isClean: Bool) {
+        guard let judge, !self.hasRunEnded else { return }
+        judge.runDidExit(isClean: isClean)
+        if self.hasSentEnd { self.reset() }
+    }
+
+    /// Ends the stream because the run's host is lost, unless the client only has yet to read a whole answer.
+    func abort() {
+        guard !self.isJob, self.hasReceivedEnd else { return self.reset() }
         self.peer?.handle(.reset)
         self.handle(.reset)
     }
@@ -273,9 +314,11 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
 
     // MARK: Input from the socket
 
-    private func resumeReading() {
-        guard self.isOpen, self.isJob || !self.hasRunEnded else { return }
-        guard self.drainSocket == nil else { return self.readFromDrainSocket() }
+    func resumeReading() {
+        guard self.isOpen, !self.isClosed else { return }
+        // Input that nobody wants is read and dropped.
+        if self.peer == nil { self.credit = ProxyStreamFrame.maxDataBytes }
+        guard self.drainSocket == nil, !self.isHoldingByte else { return self.readDirectly() }
         guard self.wantsToRead, self.credit >= Self.minimumReadBytes else { return }
         // NIO loses a read that is requested before the channel is active, and asks again then.
         guard self.context?.channel.isActive == true else { return }
@@ -305,13 +348,15 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
     ///
     /// After the remote end closes its side, NIO reads the socket to EOF regardless of
     /// backpressure, which can be megabytes. NIO treats a limit of 0 as EOF. The unread bytes stay
-    /// in the kernel, and `readFromDrainSocket` reads them from a duplicate descriptor as credit
+    /// in the kernel, and `readDirectly` reads them from a duplicate descriptor as credit
     /// arrives.
     private func readLimit(of socket: CInt) -> Int {
-        guard self.credit < Self.minimumReadBytes else { return self.credit }
+        guard self.isHoldingByte || self.credit < Self.minimumReadBytes else { return self.credit }
         guard !self.hasFailed, !self.isClosed, self.drainSocket == nil else { return 0 }
         var byte: UInt8 = 0
-        let count = recv(socket, &byte, 1, CInt(MSG_PEEK | MSG_DONTWAIT))
+        let count =
+            self.unreadByte?.availableBytes(in: socket)
+            ?? recv(socket, &byte, 1, CInt(MSG_PEEK | MSG_DONTWAIT))
         if count > 0, self.budget.addSocket(quarters: 3) {
             let duplicate = fcntl(socket, F_DUPFD_CLOEXEC, 0)
             if duplicate >= 0 { self.drainSocket = duplicate } else { self.budget.removeSocket() }
@@ -321,23 +366,37 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
         return 0
     }
 
-    private func readFromDrainSocket() {
-        while let socket = self.drainSocket, self.credit >= Self.minimumReadBytes {
-            var bytes = ByteBuffer()
-            let size = min(self.credit, ProxyStreamFrame.maxDataBytes)
-            var count = 0
-            bytes.writeWithUnsafeMutableBytes(minimumWritableBytes: size) {
-                count = PassedDescriptorDefense.receive(
-                    from: socket, into: .init(rebasing: $0[..<size]))
-                return max(0, count)
+    /// Reads without NIO, from the drain socket or through `unreadByte`.
+    private func readDirectly() {
+        while self.drainSocket != nil || self.isHoldingByte, !self.isClosed,
+            self.credit >= Self.minimumReadBytes
+        {
+            guard let bytes = self.readBytes(upTo: min(self.credit, ProxyStreamFrame.maxDataBytes))
+            else {
+                return self.reset()
             }
-            guard count >= 0 else { return self.reset() }
-            guard count > 0 else {
-                self.closeDrainSocket()
-                return self.endInput()
+            guard bytes.readableBytes == 0 else {
+                self.forwardData(bytes)
+                continue
             }
-            self.forwardData(bytes)
+            guard self.drainSocket != nil else { return }
+            self.closeDrainSocket()
+            return self.didReadAll()
         }
+    }
+
+    private func readBytes(upTo size: Int) -> ByteBuffer? {
+        guard let socket = self.drainSocket, !self.isHoldingByte else {
+            return self.unreadByte?.read(upTo: size, from: self.drainSocket)
+        }
+        var bytes = ByteBuffer()
+        var count = 0
+        bytes.writeWithUnsafeMutableBytes(minimumWritableBytes: size) {
+            count = PassedDescriptorDefense.receive(
+                from: socket, into: .init(rebasing: $0[..<size]))
+            return max(0, count)
+        }
+        return count < 0 ? nil : bytes
     }
 
     private func closeDrainSocket() {
@@ -347,18 +406,35 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
         self.budget.removeSocket()
     }
 
-    /// Notifies the client's endpoint that the job's response is complete, although not all of it
-    /// has been sent.
-    private func markResponseComplete() {
-        if self.isJob, !exchange(&self.isResponseComplete, with: true) {
-            self.forward(.responseComplete)
+    /// Notes that the remote end has closed the socket, although the kernel may still have its bytes.
+    private func didSeeClosure() {
+        guard self.closure == .notSeen else { return }
+        guard let judge else { return self.closure = .deliberate }
+        self.closure = .awaitingJudge
+        judge.judge { isClosedByJob in
+            guard !self.isClosed else { return }
+            self.closure = isClosedByJob ? .deliberate : .byDeath
+            if self.hasReadAll {
+                self.endInput()
+            } else if isClosedByJob, self.drainSocket != nil {
+                self.forward(.responseComplete)
+            }
         }
     }
 
+    private func didReadAll() {
+        guard !self.hasReadAll else { return }
+        self.didSeeClosure()
+        self.hasReadAll = true
+        self.endInput()
+    }
+
     private func endInput() {
+        guard self.closure != .awaitingJudge, !self.isClosed else { return }
+        guard self.closure == .deliberate else { return self.reset() }
         self.hasSentEnd = true
         self.forward(.endOfStream)
-        if self.isJob, self.hasRunEnded { self.runDidEnd() } else { self.closeOutputIfDrained() }
+        if self.hasRunEnded { self.reset() } else { self.closeOutputIfDrained() }
     }
 
     func handlerAdded(context: ChannelHandlerContext) { self.context = context }
@@ -369,15 +445,16 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
         if let socket = self.drainSocket, self.isOpen, self.peer != nil {
             // Closing the channel did not send EOF, because the duplicate descriptor is still open.
             if hasWrittenAll { shutdown(socket, CInt(SHUT_WR)) }
-            return self.markResponseComplete()
+            self.didSeeClosure()
+            return self.resumeReading()
         }
         // If the output was already closed, NIO reports the end of input only by closing the
         // channel.
-        if hasWrittenAll, self.drainSocket == nil, !self.hasSentEnd, !self.hasFailed, !self.isClosed
-        {
-            self.forward(.endOfStream)
+        if hasWrittenAll, self.drainSocket == nil, !self.hasFailed, !self.isClosed {
+            self.didReadAll()
         }
-        self.tearDown()
+        let awaitsJudge = self.closure == .awaitingJudge && self.hasReadAll && self.peer != nil
+        if !awaitsJudge { self.tearDown() }
     }
 
     func read(context: ChannelHandlerContext) {
@@ -390,9 +467,11 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        guard case .inputClosed? = event as? ChannelEvent, !self.hasSentEnd else { return }
+        guard case .inputClosed? = event as? ChannelEvent, !self.hasReadAll else { return }
         guard !self.hasFailed else { return self.reset() }
-        if self.drainSocket == nil { self.endInput() } else { self.markResponseComplete() }
+        guard self.drainSocket != nil else { return self.didReadAll() }
+        self.didSeeClosure()
+        self.resumeReading()
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { self.reset() }

@@ -20,7 +20,7 @@ enum ProxyStreamFrame: Equatable, Sendable {
     case grantCredit(Int)
     /// Returns the given number of bytes of flow control credit, which the sender will not use.
     case releaseCredit(Int)
-    /// The job has finished its response.
+    /// The job has closed the connection itself.
     ///
     /// The remaining data follows as credit allows, and then `endOfStream`.
     case responseComplete

@@ -10,7 +10,8 @@ extension HoldfastClient {
     /// Connects to the `port` or `socket` of a job on any host, and starts the job if it is on demand.
     ///
     /// A stored template starts its key. The call waits up to the `timeout` of the job's port. The
-    /// connection never leads to the process of another key, and an interruption looks like its end.
+    /// connection never leads to the process of another key. An end of file means that the job has closed
+    /// it, and after any other end a read fails with `ECONNRESET`.
     ///
     ///     let socket = FileHandle(fileDescriptor: try await holdfast.connect("customer@7"), closeOnDealloc: true)
     ///     try socket.write(contentsOf: Data("order 10\n".utf8))

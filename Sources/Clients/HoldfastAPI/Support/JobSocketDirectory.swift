@@ -14,8 +14,7 @@ package struct JobSocketDirectory: Sendable {
     /// connected, or else with a `ConnectionRefusal` as one line of JSON.
     ///
     /// Data from the job arrives in frames with a 4-byte big-endian length prefix. An empty frame
-    /// marks a clean end, because a Unix socket has no reset that would reveal a truncated stream.
-    /// If a tab and `raw` follow the key, there are no frames.
+    /// marks a clean end. If a tab and `raw` follow the key, there are no frames, and any other end is `ECONNRESET`.
     package var anyJobSocketPath: String { self.path + "/.any" }
 }
 

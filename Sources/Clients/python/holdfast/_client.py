@@ -100,7 +100,8 @@ class Client:
 
         A stored template starts its key. The call waits up to the `timeout` of the job's port.
         `timeout` limits that wait too, and becomes the timeout of the socket. The connection never
-        leads to the process of another key, and an interruption looks like its end.
+        leads to the process of another key. An end of file means that the job has closed it. After
+        any other end, such as a crash or a lost host, reading raises `ConnectionResetError`.
 
         Raises `NotFound`, `PermissionDenied` without a grant, `Conflict` if the job is stopped,
         `NotReady` if it has failed to start or is not ready in time, and `Unavailable` if there is no

@@ -41,11 +41,7 @@ extension ClusterCache {
     /// Returns the route to a key, given the one that a voter has last named.
     func route(to key: Key, named: KeyRoute?) -> KeyRoute {
         let record = self.keys[key]?.record ?? KeyRecord()
-        // A run that exited normally may still have data in flight. A lost run has none.
-        let isLost =
-            record.holder.map { self.isClosed($0.session) }
-            ?? (record.lastOutcome?.termination == .lost)
-        var route = KeyRoute(token: record.token + (isLost ? 1 : 0), port: self.port(of: key))
+        var route = KeyRoute(token: record.token, port: self.port(of: key))
         let host = record.job?.spec.port == nil ? nil : self.readyHost(of: record)
         if host == self.host {
             guard let holder = record.holder, let spec = record.job?.spec,

@@ -31,6 +31,8 @@ package struct KeyRouter: Sendable {
         case ask(HostName, id: UInt64, Key, KeyQuestion)
         case reply(UInt64, KeyAnswer)
         case setRoute(Key, KeyRoute)
+        /// Reset the streams to a host whose session has ended.
+        case abortStreams(HostName)
         /// Set the error for the waiting clients whose time runs out.
         case explainWait(Key, KeyRefusal)
         /// Refuse the waiting clients, because nothing will start the key.
@@ -74,6 +76,7 @@ package struct KeyRouter: Sendable {
     /// The routes that voters have named for `used`.
     private var named: [Key: KeyRoute] = [:]
     private var changed: Set<Key> = []
+    private var lostHosts: [HostName] = []
     private var guardRuns: [Key: Token]?
     /// The facts about this host on which all routes depend.
     private var role: (session: SessionID?, isVoter: Bool) = (nil, false)
@@ -134,8 +137,9 @@ package struct KeyRouter: Sendable {
         case .session(let host, let before?, let now)
         where before.isOpen && now.record.proves(closed: before.epoch):
             for (key, route) in self.named where route.host == host {
-                self.named[key] = KeyRoute(token: route.token + 1, port: route.port)
+                self.named[key] = KeyRoute(token: route.token, port: route.port)
             }
+            self.lostHosts.append(host)
             self.changeAll()
         default: return false
         }
@@ -164,7 +168,9 @@ package struct KeyRouter: Sendable {
         let verdicts = exchange(&self.answers, with: []).flatMap {
             self.handle($0.answer, to: $0.inquiry, id: $0.id, cache, at: now)
         }
-        let effects = self.updateRoutes(cache) + verdicts + self.askDueQuestions(cache, at: now)
+        let aborts = exchange(&self.lostHosts, with: []).map(Effect.abortStreams)
+        let effects =
+            aborts + self.updateRoutes(cache) + verdicts + self.askDueQuestions(cache, at: now)
         self.scheduleWakeUp(cache, at: now)
         return effects + (guardRuns.map { [.releaseInheritedPorts(except: $0)] } ?? [])
     }

@@ -22,7 +22,9 @@ package struct RunPorts: Sendable {
     var keys: some Sequence<Key> { self.runs.keys }
     var isInUse: Bool { !self.runs.isEmpty }
     func isHeld(by key: Key) -> Bool { self.runs[key] != nil }
-    func isHeld(by key: Key, _ token: Token) -> Bool { self.runs[key]?.contains(token) == true }
+    package func isHeld(by key: Key, _ token: Token) -> Bool {
+        self.runs[key]?.contains(token) == true
+    }
 
     mutating func hold(for key: Key, _ token: Token) { self.runs[key, default: []].insert(token) }
 

@@ -21,7 +21,7 @@ struct ConnectCommand: ParsableCommand {
             response.
 
             EXIT STATUS:
-              0   The job has closed the connection, as it also does if it crashes.
+              0   The job has closed the connection itself.
               3   The job is stopped, or did not accept the connection in time.
                   Nothing was sent.
               4   The job does not exist.

@@ -110,7 +110,7 @@ extension Simulation {
                 let inherited = self.templates.agents[host]?.inherited ?? []
                 self.templates.agents[host]?.inherited = []
                 self.releasePorts(on: host) { inherited.contains($0) && runs[$1.key] != $1.token }
-            case .reply, .explainWait: break
+            case .reply, .explainWait, .abortStreams: break
             }
         }
     }
