@@ -3,4 +3,4 @@ jobs:
   customer@:
     command: [/opt/shop/worker]
     max_instances: 5000
-    port: {idle_timeout: 10m}
+    socket: {idle_timeout: 10m}

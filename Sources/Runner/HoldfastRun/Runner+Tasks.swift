@@ -15,6 +15,7 @@ extension Runner {
             self.startHelper(hook.command, for: task, asRoot: hook.runsAsRoot)
         case .listenerCheck:
             let failure = self.run.plan.listeners.compactMap(self.ownership.failure(at:)).first
+            if failure == nil { ListenerOwnershipCheck.admitProxy(self.run.plan) }
             self.answers.append(
                 .taskFinished(task, failure ?? ListenerOwnershipCheck.accessFailure(self.run.plan)))
         case .readinessProbe(let probe), .healthProbe(let probe):

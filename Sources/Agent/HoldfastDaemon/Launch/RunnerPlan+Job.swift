@@ -32,6 +32,13 @@ extension RunnerPlan {
                 self.extraPorts.append(.init(number: number, hasProxyHeader: port.hasProxyHeader))
             }
         }
+        if spec.port?.endpoint == .privateSocket {
+            let path = spec.environment.last { $0.name == PrivateSocket.variable }?.value ?? ""
+            try PrivateSocket(path: path).admit(account)
+            self.listener = .socket(path)
+            self.isListenerPrivate = true
+            self.proxyGroupIDs = Self.agentGroups
+        }
         if case .socket(let path)? = spec.port?.endpoint {
             let start = path.text.hasPrefix("/") ? "" : (spec.directory ?? "") + "/"
             try Self.checkReachable(start + path.text, in: MountTable(processID: getpid()))

@@ -202,7 +202,7 @@ final class JobPortOffers {
     private func listenAddress(of port: JobPort) throws -> SocketAddress {
         switch port.endpoint {
         case .port(let number, _): try SocketAddress(ipAddress: self.address, port: Int(number))
-        case .socket:
+        case .socket, .privateSocket:
             try SocketAddress(unixDomainSocketPath: "\(self.socketDirectory.path)/\(port.name)")
         }
     }

@@ -45,13 +45,12 @@ struct JobSocketPermissions: JobSocketAccessPolicy {
         // An unprivileged agent cannot change the file's owner, so an ACL grants access to the user
         // and the group.
         _ = chown(path, geteuid(), getegid())
-        let acl = self.acl
         // Without ACL support, the file must be world-writable, and only `admits` protects the job.
-        if setxattr(path, Self.aclAttribute, acl, acl.count, 0) != 0 { chmod(path, 0o666) }
+        if !self.setACL(of: path, forAgent: 6) { chmod(path, 0o666) }
     }
 
-    /// The access ACL in the format of linux/posix_acl_xattr.h.
-    private var acl: [UInt8] {
+    /// Sets the access ACL of a file that the agent owns, in the format of linux/posix_acl_xattr.h.
+    func setACL(of path: String, forAgent agent: UInt16) -> Bool {
         let (user, group, other) = (self.mode >> 6 & 7, self.mode >> 3 & 7, self.mode & 7)
         var bytes: [UInt8] = [2, 0, 0, 0]
         func add(tag: UInt8, _ permissions: UInt16, id: UInt32? = .max) {
@@ -59,12 +58,12 @@ struct JobSocketPermissions: JobSocketAccessPolicy {
             bytes += [tag, 0, UInt8(permissions), 0]
             bytes += withUnsafeBytes(of: id.littleEndian) { Array($0) }
         }
-        add(tag: 0x01, 6)  // ACL_USER_OBJ: the agent
+        add(tag: 0x01, agent)  // ACL_USER_OBJ: the agent
         add(tag: 0x02, user, id: self.userID)  // ACL_USER
         add(tag: 0x04, other)  // ACL_GROUP_OBJ: the agent's group
         add(tag: 0x08, group, id: self.groupID)  // ACL_GROUP
         add(tag: 0x10, user | group | other)  // ACL_MASK
         add(tag: 0x20, other)  // ACL_OTHER
-        return bytes
+        return setxattr(path, Self.aclAttribute, bytes, bytes.count, 0) == 0
     }
 }

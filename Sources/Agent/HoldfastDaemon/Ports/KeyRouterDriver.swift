@@ -128,7 +128,7 @@ final class KeyRouterDriver {
         self.onProxy { [isClean] in $0.runDidExit(key, run.token, isClean: isClean) }
     }
 
-    /// Assigns the TCP ports on which a run must listen, and continues the launch.
+    /// Assigns the ports or the private socket on which a run must listen, and continues the launch.
     func launch(_ launch: PendingLaunch) {
         guard let ports = launch.spec.port?.tcpPorts, let key = try? Key(launch.name.key) else {
             return
@@ -149,6 +149,11 @@ final class KeyRouterDriver {
             var launch = launch
             launch.spec.environment += zip(ports, numbers).map {
                 EnvironmentVariable(name: $0.variable, value: "\($1)")
+            }
+            if launch.spec.port?.endpoint == .privateSocket {
+                let path = try self.reservations.makePrivateSocket(for: key, token)
+                launch.spec.environment.append(
+                    EnvironmentVariable(name: PrivateSocket.variable, value: path))
             }
             self.node.resume(with: launch)
         } catch {

@@ -6,6 +6,8 @@ import NIOCore
 import SystemPackage
 
 /// Reserves the TCP ports that `RunPorts` assigns, and saves the assignments on disk for the next agent.
+///
+/// It also keeps the private sockets of runs.
 struct RunPortReservations {
     /// The ports of each run with a listener, each as the port for clients << 16 | the port of the run.
     private var assignments: PerRunNumberStore
@@ -16,8 +18,13 @@ struct RunPortReservations {
     /// The sockets that reserve the ports of an earlier agent's runs, by the path of their assignment.
     private var inherited: [String: [CInt]] = [:]
 
+    private let socketDirectory: String
+    private var inheritedSockets: Set<PrivateSocket>
+
     /// Reserves all ports that an earlier agent has assigned, before any other run can get one.
     init(directory: String) {
+        self.socketDirectory = directory + "/.private"
+        self.inheritedSockets = Set(PrivateSocket.all(in: self.socketDirectory))
         self.assignments = PerRunNumberStore(directory: directory + "/.runs")
         self.keyAssignments = PerRunNumberStore(
             directory: directory + "/.keys", hasUntrustedKeys: true)
@@ -43,11 +50,31 @@ struct RunPortReservations {
 
     /// Frees the ports that an earlier agent has assigned, except those of these runs.
     mutating func releaseInherited(except runs: [Key: Token]) {
-        for (key, token) in runs { self.adopt(key, token) }
+        for (key, token) in runs {
+            self.adopt(key, token)
+            if !self.inheritedSockets.isEmpty {
+                self.inheritedSockets.remove(self.privateSocket(of: key, token))
+            }
+        }
+        for socket in exchange(&self.inheritedSockets, with: []) { socket.remove() }
         for (path, sockets) in exchange(&self.inherited, with: [:]) {
             for socket in sockets { close(socket) }
             unlink(path)
         }
+    }
+
+    /// Prepares the private socket of a new run, and returns its path.
+    mutating func makePrivateSocket(for key: Key, _ token: Token) throws(LaunchPreparationError)
+        -> String
+    {
+        let socket = self.privateSocket(of: key, token)
+        self.inheritedSockets.remove(socket)
+        try socket.create()
+        return socket.path
+    }
+
+    private func privateSocket(of key: Key, _ token: Token) -> PrivateSocket {
+        PrivateSocket(of: key, token, in: self.socketDirectory)
     }
 
     /// Takes a port for a run, and returns `false` if another process or run has it.
@@ -94,11 +121,17 @@ struct RunPortReservations {
             addresses[PortProxy.mainPort] = try? SocketAddress(
                 unixDomainSocketPath: start + path.text)
         }
+        if spec.port?.endpoint == .privateSocket {
+            addresses[PortProxy.mainPort] = try? SocketAddress(
+                unixDomainSocketPath: self.privateSocket(of: key, token).path)
+        }
         return addresses
     }
 
     mutating func release(_ key: Key, _ token: Token) {
-        guard let sockets = self.sockets[key]?.removeValue(forKey: token) else { return }
+        guard let sockets = self.sockets[key]?.removeValue(forKey: token) else {
+            return self.privateSocket(of: key, token).remove()
+        }
         for socket in sockets { close(socket) }
         // A later run of the key has replaced the file.
         guard self.sockets[key]?.isEmpty == true else { return }

@@ -54,7 +54,8 @@ struct SharedSocketAccess: KeyAccessPolicy {
                 APIFailure(
                     status: 424, summary: KeyRefusal.summary(of: key),
                     why: "the job has not accepted the connection in time",
-                    next: "check that the job listens on 127.0.0.1:$PORT, or on a socket that the "
+                    next:
+                        "check that the job listens on 127.0.0.1:$PORT, on $HOLDFAST_LISTEN, or on a socket that the "
                         + "agent's user can write to", exit: .notRunning)
             }
         return failure.clientRefusal

@@ -106,7 +106,7 @@ extension JobFieldCodec {
     /// The codec for `socket`.
     ///
     /// The value is `app.sock` or `{path: app.sock, mode: 0660, group: web, timeout: 30s, proxy:
-    /// true}`.
+    /// true}`. Without `path`, the socket is private.
     static var socket: Self {
         Self.endpoint(.socket, subfields: ["path", "mode", "group"]) { primary, _, diagnostics in
             guard let path = diagnostics.parseString(primary, of: "socket")?.value else {
@@ -124,7 +124,9 @@ extension JobFieldCodec {
             }
             return .socket(ByteEqualString(path))
         } write: { endpoint in
-            guard case .socket(let path) = endpoint else { return nil }
+            guard case .socket(let path) = endpoint else {
+                return endpoint == .privateSocket ? [] : nil
+            }
             return [("path", .string(path.text))]
         }
     }
@@ -172,19 +174,22 @@ extension JobFieldCodec {
                     known: subfields + ["timeout", "idle_timeout", "proxy"],
                     &diagnostics)
                 let primary = table[subfields[0]]
-                guard primary != nil || field == .port && !isShorthand && table["target"] == nil
-                else {
+                // These describe the listener of every host.
+                let dependent = subfields.dropFirst().first { table[$0] != nil }
+                guard primary != nil || !isShorthand && dependent == nil else {
                     // Add no second error if a misspelled field was already reported.
                     guard table.isValid else { return }
-                    let subject = table["target"] == nil ? field.rawValue : "target"
                     return diagnostics.report(
-                        node.position, "'\(subject)' requires '\(subfields[0])'")
+                        node.position, "'\(dependent ?? field.rawValue)' requires '\(subfields[0])'"
+                    )
                 }
                 guard job.spec.port == nil else {
                     return diagnostics.report(
                         node.position, "a job cannot have both 'port' and 'socket'")
                 }
-                let endpoint = primary.map { read($0, table, &diagnostics) } ?? .some(.byKey)
+                let endpoint =
+                    primary.map { read($0, table, &diagnostics) }
+                    ?? .some(field == .port ? .byKey : .privateSocket)
                 guard var port = endpoint.map(JobPort.init) else { return }
                 let timeout = table["timeout"].flatMap {
                     diagnostics.parseDuration(
@@ -203,7 +208,7 @@ extension JobFieldCodec {
             },
             write: { spec, includeDefaults in
                 guard let port = spec.port, var pairs = write(port.endpoint) else { return nil }
-                if field == .socket,
+                if field == .socket, port.hasListener,
                     includeDefaults || port.mode != JobPort.defaultMode(hasGroup: port.group != nil)
                 {
                     pairs.append(("mode", .string("0" + String(port.mode, radix: 8))))

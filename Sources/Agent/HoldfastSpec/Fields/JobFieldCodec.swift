@@ -121,7 +121,7 @@ extension JobFieldCodec {
 
     /// The job fields that are not allowed in a stored template.
     static let disallowedInTemplates = Self.disallowedInQueues.filter {
-        ![.port, .restart, .maxInstances].contains($0)
+        ![.port, .socket, .restart, .maxInstances].contains($0)
     }
 
     static var maxInstances: Self {

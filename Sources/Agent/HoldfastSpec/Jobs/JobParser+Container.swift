@@ -28,6 +28,12 @@ extension JobParser {
                 "a job with 'container' cannot have 'leftovers: wait': a container ends with its "
                     + "first process, so run the program in the foreground")
         }
+        if self.spec.port?.endpoint == .privateSocket {
+            report(
+                .socket,
+                "a job with 'container' cannot have a 'socket' without 'path', which the container would not see; use 'port'"
+            )
+        }
         if self.spec.queue != nil, !container.ports.isEmpty {
             report(
                 .container,

@@ -113,14 +113,14 @@ struct JobParser {
         let isTemplate = self.spec.maxInstances != nil
         if isTemplate, self.isValid, self.spec.port?.hasListener != false {
             diagnostics.report(
-                self.fieldPositions[.port] ?? position,
-                "a template with 'max_instances' needs a 'port' without 'listen', such as "
-                    + "'port: {idle_timeout: 10m}', because callers connect by key")
+                self.fieldPositions[.port] ?? self.fieldPositions[.socket] ?? position,
+                "a template with 'max_instances' needs a 'socket' without 'path' or a 'port' without 'listen', such as "
+                    + "'socket: {idle_timeout: 10m}', because callers connect by key")
         }
         if self.hasExtraPorts, self.spec.port?.hasListener == false, !isTemplate {
             diagnostics.report(
                 self.fieldPositions[.extraPorts] ?? position,
-                "a job with 'extra_ports' must set 'listen' under 'port'")
+                "a job with 'extra_ports' must set 'listen' under 'port', or 'path' under 'socket'")
         }
         if self.spec.port?.idleTimeout != nil, self.spec.start != .onDemand, !isTemplate {
             diagnostics.report(position, "a job with 'idle_timeout' must have 'start: on-demand'")

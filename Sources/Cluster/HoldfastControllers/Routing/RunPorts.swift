@@ -63,7 +63,7 @@ package struct RunPorts: Sendable {
         // A non-voter evicts a record once it no longer holds the key.
         let latest = cache.keys[key]?.record.token ?? .max
         let isHeldHere = cache.keys[key]?.record.holder?.session.host == cache.host
-        // mutant c39PortOutlastsRun: $0 <= latest
+        // mutant c39PortOutlastsRun: held.filter { $0 <= latest }
         let ended = held.filter { $0 < latest || $0 == latest && !isHeldHere }
         self.runs[key] = ended == held ? nil : held.subtracting(ended)
         self.runs.shrink()

@@ -11,6 +11,8 @@ package struct JobPort: Hashable, Sendable {
         ///
         /// Every host offers a socket with the same name.
         case socket(ByteEqualString)
+        /// A Unix socket that Holdfast names for each run, and that clients reach only by the job's key (C39).
+        case privateSocket
 
         /// A port that is assigned to each run, and that clients reach only by the job's key (C39).
         package static let byKey = Self.port(0, to: nil)
@@ -83,7 +85,7 @@ package struct JobPort: Hashable, Sendable {
     package init(_ endpoint: Endpoint) { self.endpoint = endpoint }
 
     /// Whether every host listens for the job at an address of its own.
-    package var hasListener: Bool { self.endpoint != .byKey }
+    package var hasListener: Bool { self.endpoint != .byKey && self.endpoint != .privateSocket }
 
     /// The endpoint if it is a TCP port, followed by `extraPorts`.
     package var tcpPorts: [TCP] {
@@ -103,7 +105,7 @@ package struct JobPort: Hashable, Sendable {
     /// The port number or the socket's file name, which must be unique among all jobs.
     package var name: String {
         switch self.endpoint {
-        case .byKey: "by key"
+        case .byKey, .privateSocket: "by key"
         case .port(let port, _): "\(port)"
         case .socket(let path):
             String(decoding: Array(path.text.utf8).split(separator: 0x2F).last ?? [], as: UTF8.self)
@@ -121,13 +123,16 @@ package struct JobPort: Hashable, Sendable {
         .init(
             7, .bool, default: true, get: { $0.hasListener },
             set: { if !$1 { $0.endpoint = .byKey } }),
+        .init(
+            8, .bool, default: false, get: { $0.endpoint == .privateSocket },
+            set: { if $1 { $0.endpoint = .privateSocket } }),
     ]
 }
 
 extension ByteWriter {
     package mutating func write(_ port: JobPort) {
         switch port.endpoint {
-        case .byKey:
+        case .byKey, .privateSocket:
             self.write(UInt16(0))
             self.write("")
         case .port(let number, let target):

@@ -29,6 +29,9 @@ extension JobSpec {
         guard self.container?.disposable.isEmpty != false else {
             return ("'container.disposable'", "1.0.0-rc4")
         }
+        guard self.port?.endpoint != .privateSocket else {
+            return ("a 'socket' without 'path'", "1.0.0-rc4")
+        }
         let settings = [
             ("an explicit 'overlap: skip'", self.schedule?.acceptsSkips == true),
             ("an explicit 'missed: none'", self.schedule?.acceptsMisses == true),

@@ -14,7 +14,7 @@ extension JobSpec {
         if self.awaitedHealthCheck != nil { conditions.append("its health probe") }
         switch self.port?.endpoint {
         case .port?: conditions.append("a listener on its port")
-        case .socket?: conditions.append("a listener on its socket")
+        case .socket?, .privateSocket?: conditions.append("a listener on its socket")
         case nil: break
         }
         if self.port?.extraPorts.isEmpty == false {

@@ -11,6 +11,7 @@ package enum JobVariable {
     package static let reserved = [
         "HOLDFAST_KEY", "HOLDFAST_TOKEN", "HOLDFAST_HOST", "HOLDFAST_TICK",
         "HOLDFAST_ATTEMPT", "HOLDFAST_NUMBER", "HOLDFAST_QUEUE", "HOLDFAST_TASK", "HOLDFAST_IPS",
+        "HOLDFAST_LISTEN",
     ]
 
     /// Returns whether an entry, given as `NAME=value`, has a name that the agent sets.

@@ -104,6 +104,14 @@ struct ListenerOwnershipCheck {
             "a process outside this job listens on \(path); stop it, or choose another path")
     }
 
+    /// Lets the proxy write to a private socket, whatever the job's umask is. Its directory keeps all others out.
+    ///
+    /// The runner has the job's user by now, so no path gives the plan a further right.
+    static func admitProxy(_ plan: RunnerPlan) {
+        guard plan.isListenerPrivate, case .socket(let path) = plan.listener else { return }
+        chmod(path, 0o666)
+    }
+
     /// Returns why the agent's proxy may not connect to the job's socket, or `nil` if it may.
     static func accessFailure(_ plan: RunnerPlan) -> RunStepFailure? {
         guard case .socket(let socket) = plan.listener, plan.proxyUserID != 0 else { return nil }

@@ -28,6 +28,8 @@ package struct RunnerPlan: Hashable, Sendable {
     package var listener: Listener?
     /// Whether connections to `listener` start with a PROXY protocol header.
     package var hasProxyHeader = false
+    /// Whether `listener` is a socket in a directory that only the job's user and the proxy may enter.
+    package var isListenerPrivate = false
     /// The ports at which the run must listen in addition to `listener`.
     package var extraPorts: [ExtraPort] = []
     /// The user ID with which the proxy connects to `listener` or to an attached run.
@@ -109,6 +111,9 @@ extension RunnerPlan {
         .init(
             1, .bool, default: false, get: { $0.needsNetworkState },
             set: { $0.needsNetworkState = $1 }),
+        .init(
+            2, .bool, default: false, get: { $0.isListenerPrivate },
+            set: { $0.isListenerPrivate = $1 }),
         .init(
             128, .bool, default: false,
             get: { $0.refusesUnclearVariables },
