@@ -34,6 +34,13 @@ package final class UnreadByte {
     /// Sets the function that is called whenever more input has arrived.
     package func notify(_ onInput: @escaping () -> Void) { self.onInput = onInput }
 
+    private func signal() {
+        guard let onInput else { return }
+        guard !self.channel.isActive else { return onInput() }
+        // Input can arrive a moment before SwiftNIO activates the channel, and is reported only once.
+        self.channel.eventLoop.assumeIsolated().execute(self.signal)
+    }
+
     /// Returns how many bytes `read` could return from the channel's socket or a duplicate of it.
     package func availableBytes(in socket: CInt) -> Int {
         var count: CInt = 0
@@ -120,7 +127,7 @@ package final class UnreadByte {
                 for event in events.prefix(Int(max(0, count))) {
                     let socket = CInt(truncatingIfNeeded: event.data)
                     guard let reader = self.readers.withLock({ $0[socket] }) else { continue }
-                    reader.eventLoop.execute { reader.value.onInput?() }
+                    reader.eventLoop.execute { reader.value.signal() }
                 }
             }
         }
