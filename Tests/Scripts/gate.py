@@ -195,7 +195,7 @@ def debian_packages(phase):
         "components": tests,
         "end-to-end": tests + "postgresql-15 redis-server celery python3-redis nginx-light iputils-arping podman crun "
                               "slirp4netns uidmap catatonit busybox-static golang-go openssh-server gunicorn python3-flask "
-                              "python3-fastapi python3-uvicorn",
+                              "python3-fastapi python3-uvicorn fossil socat",
         "sanitizer": tests,
         "confined": tests + "python3-seccomp tini",
         "shell": "shellcheck",

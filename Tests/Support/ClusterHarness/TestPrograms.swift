@@ -16,6 +16,8 @@ enum TestPrograms {
     static var swiftActor: String { self.directory + "/conformance-actor" }
     static var pythonActor: String { self.directory + "/python/actor.py" }
     static var laterAgent: String { self.directory + "/python/later-agent" }
+    /// The directory with the Python client and the programs of `Tests/Support/Keys`.
+    static var python: String { self.directory + "/python" }
     static var recorder: String { self.directory + "/holdfast-recorder" }
     /// The path of the server and client program that the tests of job ports run.
     static var peer: String { self.directory + "/peer" }
@@ -63,7 +65,8 @@ enum TestPrograms {
         tar -C "$2" --exclude=.build -c examples | tar -C "$3" -x --no-same-owner
         mkdir "$3/python"
         cp -r "$2/Sources/Clients/python/holdfast" "$2/Tests/Support/Conformance/actor.py" \
-            "$2/Tests/Support/Conformance/later-agent" "$2/Tests/Golden/openapi.json" "$3/python"
+            "$2/Tests/Support/Conformance/later-agent" "$2/Tests/Golden/openapi.json" "$2"/Tests/Support/Keys/* \
+            "$3/python"
         chmod -R a+rX "$3"
         """
 }

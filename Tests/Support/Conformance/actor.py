@@ -142,7 +142,10 @@ def ask(key: str) -> str:
 
 
 def connect(key: str) -> None:
-    say("answer", ask(key))
+    try:
+        say("answer", ask(key))
+    except ConnectionResetError:
+        say("error Reset")
 
 
 def tally(template: str, trace: str, stop_file: str) -> None:

@@ -65,6 +65,7 @@ final class KeyRouterDriver {
             let admission = KeyAdmission(portListeners, SharedSocketAccess(access: access))
             // If this fails, `holdfast connect` reports that the socket is missing.
             try? admission.listenOnSharedSocket(at: directory.anyJobSocketPath)
+            try? admission.listenForHTTP(at: directory.path + "/.http")
         }
         self.node.streams.updatePeers()
         self.offers.start(with: listeners)

@@ -35,6 +35,13 @@ struct SharedSocketAccess: KeyAccessPolicy {
         let failure: APIFailure =
             switch obstacle {
             case .noGrant(let key, let userID): Self.noGrant(key, userID ?? .max)
+            case .missingKeyField:
+                .badRequest(
+                    "cannot route the request",
+                    why: "it must have exactly one header 'Holdfast-Key'",
+                    next:
+                        "make the web server set that header, and replace any that the browser has sent"
+                )
             case .invalidKey:
                 .badRequest(
                     "cannot connect", why: "the key is invalid",
@@ -65,7 +72,15 @@ struct SharedSocketAccess: KeyAccessPolicy {
 extension APIFailure {
     /// This error for a client that has named a key.
     var clientRefusal: ClientRefusal {
-        ClientRefusal(
-            status: self.status, line: ((try? JSON.encode(ConnectionRefusal(self))) ?? []) + [0x0A])
+        let webStatus =
+            switch self.status {
+            case 424: 502
+            // A stopped job will return, unlike a template or a job without a port.
+            case 409: self.exitStatus == .notRunning ? 503 : 404
+            default: self.status
+            }
+        return ClientRefusal(
+            webStatus: webStatus, line: ((try? JSON.encode(ConnectionRefusal(self))) ?? []) + [0x0A]
+        )
     }
 }

@@ -51,13 +51,13 @@ extension PortProxy {
 
 /// The reason that a client which has named a key receives instead of a connection.
 package struct ClientRefusal: Sendable {
-    /// The HTTP status that the API uses for the error.
-    var status: Int
+    /// The HTTP status for a web server.
+    var webStatus: Int
     /// The error as a line of JSON.
     var line: [UInt8]
 
-    package init(status: Int, line: [UInt8]) {
-        self.status = status
+    package init(webStatus: Int, line: [UInt8]) {
+        self.webStatus = webStatus
         self.line = line
     }
 }

@@ -93,7 +93,9 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
     private var hasFailed = false
     private var isFlushDue = false
     private var wantsToRead = true
-    private var (hasSentEnd, hasReceivedEnd) = (false, false)
+    private var hasSentEnd = false
+    /// Whether the other end has closed the stream deliberately.
+    private(set) var hasReceivedEnd = false
     private var isHoldingByte = false
     private var closure = Closure.notSeen
     /// Whether all bytes before the end of file have been forwarded.

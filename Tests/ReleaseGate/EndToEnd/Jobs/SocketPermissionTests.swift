@@ -54,5 +54,47 @@ extension EndToEndTests {
                 try expect(TestAccount.jobs.id, isAdmitted: true)
             }
         }
+
+        @Test(
+            "C39: Only the grant reaches a private socket, which ends with its run",
+            .timeLimit(.minutes(3)))
+        func privateSocket() throws {
+            try Cluster.runFormed(.init(size: 1)) { cluster in
+                let host = cluster.hosts[0]
+                let directory = "\(host.socket.dropLast(5)).d"
+                try host.configure("access", "{grants: [{user: nobody, jobs: [web@*]}]}")
+                try host.restartAgent()
+                try cluster.waitUntilServing()
+                try cluster.apply(
+                    "  web@: {command: [\(TestPrograms.python)/web.py, serve], max_instances: 5, socket: {}}"
+                )
+                let curl = "curl -s -H 'Holdfast-Key: web@a' http://a/ --unix-socket"
+                let granted = "setpriv --reuid 65534 --regid 65534 --clear-groups"
+                // The stranger shares the groups of the job and the agent.
+                let stranger = "setpriv --reuid 4242 --regid \(TestAccount.jobs.id) --groups 1"
+                let connect = "printf 'GET / HTTP/1.0\\n\\n' |"
+                try cluster.expectCommand("\(granted) \(curl) \(directory)/.http", prints: "web@a")
+                try cluster.expectCommand(
+                    "\(connect) \(granted) holdfast connect web@a", prints: "web@a")
+                try cluster.expectCommand(
+                    "\(stranger) \(curl) \(directory)/.http", prints: "403 Forbidden")
+                try cluster.expectCommand(
+                    "\(connect) \(stranger) holdfast connect web@a", status: 77)
+                let socket = "\(directory)/.private/*/socket"
+                try cluster.expectCommand("\(curl) \(socket)", prints: "web@a")
+                for user in [stranger, granted] {
+                    try cluster.expectCommand("\(user) \(curl) \(socket)", status: 7)
+                }
+
+                try cluster.expectCommand("\(connect) holdfast connect web@b")
+                let ended = try #require(try cluster.whereis("web@b", at: host).pid)
+                host.killAgent()
+                try cluster.expectCommand("kill \(ended); sleep 0.5")
+                try host.restartAgent()
+                try cluster.retryUntilSuccess("test $(ls \(directory)/.private | wc -l) = 1")
+                try cluster.expectCommand("\(granted) \(curl) \(directory)/.http", prints: "web@a")
+                try cluster.retryUntilSuccess("holdfast stop web@ && rmdir \(directory)/.private")
+            }
+        }
     }
 }

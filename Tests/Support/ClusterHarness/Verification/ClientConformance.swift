@@ -15,7 +15,8 @@ import Testing
 ///   killed, and with `notify-deaf` it also never releases a lost lock.
 /// - `run KEY PROGRAM FIELD SECONDS` runs a job whose field is 8123 in ten threads, each of which prints
 ///   `process HOST PID TOKEN`. `remove KEY` stops and deletes it.
-/// - `connect KEY` prints `answer TEXT`. `tally TEMPLATE TRACE FILE` connects to four keys of the template
+/// - `connect KEY` prints `answer TEXT`, or `error Reset` if the answer is cut.
+///   `tally TEMPLATE TRACE FILE` connects to four keys of the template
 ///   until the file exists, and logs each answer.
 /// - `effects NAME TRACE FILE` adds tasks until the file exists, and logs the argument and the outcome of each.
 /// - `states` prints the values under `s/`, and the states of their watch.
@@ -220,6 +221,7 @@ struct ClientConformance {
                     os.pwrite(file, b"%d" % count, 0)
                     try: client.sendall(f"{key} {count}".encode())
                     except OSError: pass
+                    if key == "counter@cut": os.kill(os.getpid(), 9)
             """, to: program)
         try TestFile.write("", to: trace)
         chmod(program, 0o755)
@@ -233,6 +235,7 @@ struct ClientConformance {
             try self.start("connect other@1").wait(for: "error PermissionDenied")
         }
         try self.start("connect counter@../1").wait(for: "error InvalidRequest")
+        try self.start("connect counter@cut").wait(for: "error Reset")
         try self.cluster.expectCommand("holdfast stop counter@9")
         try self.start("connect counter@9", at: 1).wait(for: "error Conflict")
         let callers = try self.cluster.hosts.indices.map {

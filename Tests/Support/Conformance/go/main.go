@@ -38,6 +38,7 @@ func check(err error) {
 		"Busy": holdfast.ErrBusy, "LockLost": holdfast.ErrLockLost,
 		"PermissionDenied": holdfast.ErrPermissionDenied, "Unreachable": holdfast.ErrUnreachable,
 		"Conflict": holdfast.ErrConflict, "InvalidRequest": holdfast.ErrInvalidRequest, "NotReady": holdfast.ErrNotReady,
+		"Reset": syscall.ECONNRESET,
 	} {
 		if errors.Is(err, kind) {
 			fmt.Println("error", name, err)

@@ -15,7 +15,8 @@ enum ConformanceActor {
                 try await Self.run(
                     words[0], program: words[1], field: words[2],
                     wait: .seconds(Double(words[3]) ?? 0))
-            case "connect": Self.say("answer \(try await Self.ask(words[0]))")
+            case "connect":
+                Self.say(try await Self.ask(words[0]).map { "answer \($0)" } ?? "error Reset")
             case "tally": try await Self.tally(words[0], trace: words[1], stopFile: words[2])
             case "effects": try await Self.effects(words[0], trace: words[1], stopFile: words[2])
             case "remove":
@@ -64,12 +65,13 @@ enum ConformanceActor {
         }
     }
 
-    /// Returns all that the process of a key sends.
-    private static func ask(_ key: String) async throws -> String {
+    /// Returns all that the process of a key sends, or `nil` if that is cut.
+    private static func ask(_ key: String) async throws -> String? {
         let socket = try await Self.client.connect(key)
         defer { close(socket) }
         var (answer, buffer) = ([UInt8](), [UInt8](repeating: 0, count: 256))
-        while case let count = read(socket, &buffer, buffer.count), count > 0 {
+        while case let count = read(socket, &buffer, buffer.count), count != 0 {
+            guard count > 0 else { return nil }
             answer += buffer[..<count]
         }
         return String(decoding: answer, as: UTF8.self)

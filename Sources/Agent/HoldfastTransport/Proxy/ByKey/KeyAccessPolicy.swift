@@ -22,6 +22,8 @@ package enum KeyRights: Comparable, Sendable {
 /// The reasons for which the port loop refuses a client that has named a key.
 package enum KeyObstacle: Sendable {
     case invalidKey
+    /// An HTTP request has no field with the key, or several.
+    case missingKeyField
     case noGrant(Key, userID: UInt32?)
     case deniedBySocket(Key)
     case timedOut(Key)
