@@ -78,6 +78,8 @@ package struct KeyRouter: Sendable {
     private var changed: Set<Key> = []
     private var lostHosts: [HostName] = []
     private var guardRuns: [Key: Token]?
+    /// The keys of the guard's runs whose records this agent has yet to learn. Their runs keep their ports.
+    private var unlearned: Set<Key> = []
     /// The facts about this host on which all routes depend.
     private var role: (session: SessionID?, isVoter: Bool) = (nil, false)
     /// The monotonic time at which `reconcile` must be called.
@@ -133,6 +135,7 @@ package struct KeyRouter: Sendable {
         switch update {
         case .key(let key, _, _):
             guard self.used.contains(key) || self.ports.isHeld(by: key) else { return false }
+            self.unlearned.remove(key)
             self.changed.insert(key)
         case .session(let host, let before?, let now)
         where before.isOpen && now.record.proves(closed: before.epoch):
@@ -162,7 +165,7 @@ package struct KeyRouter: Sendable {
             let record = cache.keys[key]?.record
             guard record?.job?.spec.port != nil || record?.token != token else { continue }
             self.ports.hold(for: key, token)
-            if record != nil { self.changed.insert(key) }
+            if record == nil { self.unlearned.insert(key) } else { self.changed.insert(key) }
         }
         self.giveUpOnSilentVoters(cache, at: now)
         let verdicts = exchange(&self.answers, with: []).flatMap {
@@ -235,6 +238,7 @@ package struct KeyRouter: Sendable {
                 route.localRun = nil
             }
             routes.append(.setRoute(key, route))
+            guard !self.unlearned.contains(key) else { continue }
             releases += self.ports.releaseEndedRuns(of: key, cache).map { .releasePorts(key, $0) }
         }
         return routes + releases
