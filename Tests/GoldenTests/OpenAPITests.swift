@@ -12,7 +12,7 @@ struct OpenAPITests {
     func enumerationsAreOpen() throws {
         let types: [any Decodable.Type] = [
             AlertDocument.State.self, ApplyResult.Outcome.self, DeploymentDocument.State.self,
-            ClusterProblemDocument.Kind.self,
+            FindingDocument.Kind.self, FindingDocument.State.self,
             EntryDocument.Basis.self, EntryEventDocument.Kind.self, EntryWriteOutcome.Refusal.self,
             HostDocument.State.self, IDSequenceDocument.Kind.self, JobRevisionDocument.Status.self,
             KeyDocument.Basis.self, KeyDocument.DesiredState.self, KeyDocument.Failure.Kind.self,

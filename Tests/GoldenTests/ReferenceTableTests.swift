@@ -121,7 +121,7 @@ struct ReferenceTableTests {
             quorum: .init(have: 1, need: 1, of: 1, ok: true), voterState: "voting",
             session: .init(epoch: 1, state: "open", leaseRemainingSeconds: 1),
             containment: "cgroup",
-            users: "any", warnings: [], jobs: .init(running: 1, failed: 0), summary: "")
+            users: "any", jobs: .init(running: 1, failed: 0), summary: "")
         var engine = EngineDocument(name: "etcd", voter: "h1", standbys: [])
         (engine.ok, engine.latencySeconds) = (true, 1)
         status.engine = engine

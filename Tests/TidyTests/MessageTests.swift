@@ -22,6 +22,9 @@ struct MessageTests {
         let patterns = [
             // A search in a message, unless it only avoids repeating another one.
             #"\b(?:\#(fields))\??\#(search)(?!failure\b)"#,
+            // A search among messages, or a comparison with a message that is kept in a constant.
+            #"\b(?:\#(fields))s\.(?:first|contains|filter)\b.*\$0\#(search)"#,
+            #"\b(?:\#(fields)) [!=]= (?:Self|[A-Z]\w+)\.\w+(?:Reason|Text|Message)\b"#,
             // A search for a phrase.
             #"\#(search)(?:of: |with: )?"[^"]*[a-z] [a-z]"#,
         ]
@@ -29,6 +32,7 @@ struct MessageTests {
         where !Self.foreignMessageReaders.contains(where: file.path.contains) {
             let calls = [
                 "hasPrefix(", "hasSuffix(", "contains(", "replacing(", "firstRange(", "starts(",
+                "= ",
             ]
             for (number, line) in calls.flatMap(file.code)
             where patterns.contains(where: {

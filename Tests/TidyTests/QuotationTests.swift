@@ -1,4 +1,5 @@
 import Foundation
+import HoldfastAPI
 import Testing
 
 /// Checks that the messages and tests that the documentation quotes exist.
@@ -8,13 +9,9 @@ struct QuotationTests {
 
     @Test("The troubleshooting page has a section for every problem that status reports")
     func problems() throws {
-        let path = try #require(
-            SourceFile.all(in: "Sources/Clients/HoldfastAPI").map(\.path)
-                .first { $0.hasSuffix("/ClusterProblemDocument.swift") })
-        let codes = try String(contentsOfFile: path, encoding: .utf8)
-            .matches(of: /case (\w+)(?: = "(.+)")?/).map { $0.2 ?? $0.1 }.filter { $0 != "unknown" }
+        let codes = FindingDocument.Kind.problems.map(\.rawValue)
         let headings = try SourceFile.text(of: Self.troubleshooting)
-            .matches(of: /\n### `(.+)`/).map(\.1)
+            .matches(of: /\n### `(.+)`/).map { String($0.1) }
         try #require(!codes.isEmpty)
         #expect(codes.sorted() == headings.sorted())
     }

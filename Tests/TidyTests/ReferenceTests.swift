@@ -12,11 +12,12 @@ struct ReferenceTests {
     @Test("states-and-events.md and exit-statuses.md list exactly the values in the code")
     func enumerations() throws {
         func check<Value: CaseIterable & RawRepresentable>(
-            _ type: Value.Type, _ title: String, in page: String = "states-and-events"
+            _ type: Value.Type, _ title: String, in page: String = "states-and-events",
+            where isListed: (Value) -> Bool = { _ in true }
         ) throws {
             let rows = captures(of: #"(?m)^\| `(.+?)`"#, in: try Self.page(page).section(title))
             // Clients use `unknown` for the values of later versions, which the page says once.
-            let values = Value.allCases.map { "\($0.rawValue)" }
+            let values = Value.allCases.filter(isListed).map { "\($0.rawValue)" }
             Self.compare(rows, values.filter { $0 != "unknown" || rows.contains($0) }, title)
         }
         try check(KeyDocument.State.self, "Job states")
@@ -26,7 +27,9 @@ struct ReferenceTests {
         try check(ScheduleTickDocument.Outcome.self, "Tick outcomes")
         try check(TaskDocument.State.self, "Task states")
         try check(HostDocument.State.self, "Host states")
-        try check(ClusterProblemDocument.Kind.self, "Problems")
+        let problems = FindingDocument.Kind.problems
+        try check(FindingDocument.Kind.self, "Problems", where: problems.contains)
+        try check(FindingDocument.Kind.self, "Warnings and checks") { !problems.contains($0) }
         try check(ClusterEventLogEntry.Kind.self, "Event kinds")
         try check(ExitStatusCode.self, "Common statuses", in: "exit-statuses")
     }

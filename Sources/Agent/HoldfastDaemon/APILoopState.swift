@@ -227,7 +227,7 @@ extension APILoopState {
             "a flood of connections without a valid key comes mostly from \($0). Joins "
                 + "and remote clients may be slow. Stop the program there, or block the address if no member has it"
         }
-        self.node.setWarnings(warning.map { [$0] } ?? [], about: "handshakes")
+        self.node.setWarnings(.address, [warning], about: "handshakes")
         self.node.loop.assumeIsolated().scheduleTask(
             in: .seconds(warning == nil ? 2 : 60), self.reportHandshakeFloods)
     }
@@ -243,13 +243,13 @@ extension APILoopState {
             guard ListenAddressConflictDetector.isCause(of: error) else {
                 let cause = (error as? IOError).map { Errno(rawValue: $0.errnoCode).fragment }
                 return self.node.setWarnings(
-                    [warning + "\(cause ?? "\(error)"). See 'holdfast doctor'"],
+                    .configuration, [warning + "\(cause ?? "\(error)"). See 'holdfast doctor'"],
                     about: field)
             }
             let cause = "the address is in use. Stop the process that uses it (see 'ss -tanp')"
-            self.node.setWarnings([warning + cause], about: field)
+            self.node.setWarnings(.configuration, [warning + cause], about: field)
             ListenAddressConflictDetector.retry(on: self.node.loop, listen) {
-                self.node.setWarnings([], about: field)
+                self.node.setWarnings(.configuration, [], about: field)
             }
         }.nonisolated()
     }

@@ -234,7 +234,9 @@ package final class Agent: Sendable {
                 + "\(error.fragment). An error in the file would keep the agent from starting. "
                 + "Pass a writable path to 'holdfastd --last-good'"
             self.logger.warning("\(text)")
-            node.eventLoop.execute { node.value.setWarnings([text], about: "last good") }
+            node.eventLoop.execute {
+                node.value.setWarnings(.configuration, [text], about: "last good")
+            }
         }
     }
 
@@ -262,11 +264,11 @@ package final class Agent: Sendable {
 
     /// Shows `warning` in `holdfast status` and retries until the agent has bound its peer address.
     private func waitForPeerAddress(warning: String, on node: APILoopNodeClient) {
-        node.setWarnings([warning], about: "listen")
+        node.setWarnings(.address, [warning], about: "listen")
         ListenAddressConflictDetector.retry(on: node.loop) {
             self.loop.flatSubmit(self.startNetwork).hop(to: node.loop)
         } onSuccess: {
-            node.setWarnings([], about: "listen")
+            node.setWarnings(.address, [], about: "listen")
             self.logger.notice("listening for peers")
         }
     }

@@ -57,7 +57,7 @@ struct APIDocumentTests {
             ], voterState: "rolled-back",
             session: .init(epoch: 4, state: "suspect", leaseRemainingSeconds: 0),
             containment: "cgroup",
-            users: "any", warnings: [], jobs: .init(frozen: 2),
+            users: "any", jobs: .init(frozen: 2),
             summary: "no quorum: 1 of 3; 2 jobs frozen")
         try Self.expectEncoding(
             status,

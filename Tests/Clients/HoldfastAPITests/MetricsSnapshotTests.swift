@@ -14,7 +14,7 @@ struct MetricsSnapshotTests {
                 quorum: .init(have: 1, need: 2, of: 3, ok: hasQuorum), voterState: "voting",
                 session: .init(epoch: 1, state: "open", leaseRemainingSeconds: 4.5),
                 containment: "cgroup",
-                users: "any", warnings: ["a < b"], jobs: .init(running: 2, failed: 1),
+                users: "any", jobs: .init(running: 2, failed: 1),
                 summary: "it & they"), hostMetrics: metrics)
     }
 

@@ -1,3 +1,4 @@
+import HoldfastAPI
 import HoldfastAddresses
 import HoldfastCore
 import HoldfastNode
@@ -90,7 +91,7 @@ final class AdvertisedAddressManager {
         self.adoptFallback()
         self.replaceLostAddress()
         self.save()
-        self.node.setWarnings(self.warnings, about: "addresses")
+        self.node.setWarnings(.address, self.warnings, about: "addresses")
     }
 
     // MARK: The advertised address

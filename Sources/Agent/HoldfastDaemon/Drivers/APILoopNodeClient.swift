@@ -33,7 +33,7 @@ package final class APILoopNodeClient {
     /// The PID of the guard that connected last, whose mounts and cgroup the jobs inherit.
     private(set) var guardProcessID: Int32?
     /// The warnings that components other than the node add to `holdfast status`, by subject.
-    private(set) var warnings: [String: [String]] = [:]
+    private(set) var warnings: [String: [FindingDocument]] = [:]
     /// The ports of jobs on which each host cannot listen.
     var portErrors: [HostName: [StatusDocument.PortError]] = [:]
     /// The most recent slow commit, as of the last refresh that requested warnings.
@@ -430,11 +430,13 @@ package final class APILoopNodeClient {
 
     /// Replaces the `holdfast status` warnings about `subject`, and records an event for each new
     /// warning.
-    func setWarnings(_ texts: [String], about subject: String) {
-        for text in texts where self.warnings[subject]?.contains(text) != true {
-            self.recordEvent(ClusterEventLogEntry(kind: .warning, text: text), at: WallClock.read())
+    func setWarnings(_ kind: FindingDocument.Kind, _ texts: [String?], about subject: String) {
+        let warnings = FindingDocument.warnings(kind, texts)
+        for warning in warnings where self.warnings[subject]?.contains(warning) != true {
+            self.recordEvent(
+                ClusterEventLogEntry(kind: .warning, text: warning.text), at: WallClock.read())
         }
-        self.warnings[subject] = texts.isEmpty ? nil : texts
+        self.warnings[subject] = warnings.isEmpty ? nil : warnings
     }
 
     func recordEvent(_ event: ClusterEventLogEntry, at time: WallTime) {

@@ -19,9 +19,11 @@ final class ControllerDriver {
 
     private let node: APILoopNodeClient
     private var manager: ControllerManager
-    private lazy var timer = WakeUpTimer(loop: self.node.loop) { self.wake() }
-    /// Whether a reconciliation is waiting for the node's current health.
-    private var isRefreshing = false
+    private lazy var reconciler = Reconciler(self.node) {
+        self.manager.nextWakeUp(after: $0)
+    } reconcile: {
+        self.manager.reconcile(self.node.cache, at: $0).forEach(self.execute)
+    }
     private var lastWorkID: ControllerOperationID = 0
     private var replyHandlers: [ControllerOperationID: (ControllerOperationResult) -> Void] = [:]
 
@@ -35,7 +37,7 @@ final class ControllerDriver {
 
     /// Handles a change that the cache has learned.
     func observe(_ update: Learner.Update) {
-        if self.manager.observe(update) { self.schedule() }
+        if self.manager.observe(update) { self.reconciler.schedule() }
     }
 
     /// Submits a client's work.
@@ -47,7 +49,7 @@ final class ControllerDriver {
         self.lastWorkID += 1
         self.replyHandlers[self.lastWorkID] = completion
         self.manager.submit(work, id: self.lastWorkID)
-        self.schedule()
+        self.reconciler.schedule()
     }
 
     /// Fetches the run outcomes of a key, oldest first.
@@ -72,27 +74,6 @@ final class ControllerDriver {
         self.node.request(.readEntry(entry, within: nil), found)
     }
 
-    private func schedule() {
-        // The pending reconciliation covers this input, and schedules the next one.
-        guard !self.isRefreshing else { return }
-        let now = NodeDriver.now()
-        let delay = self.manager.nextWakeUp(after: now)
-        if delay == .zero { self.wake() } else { self.timer.set(after: delay, from: now) }
-    }
-
-    /// Reconciles once the node has reported its health, which determines the first live voter.
-    ///
-    /// All inputs that arrive until then share the reconciliation.
-    private func wake() {
-        guard !exchange(&self.isRefreshing, with: true) else { return }
-        self.node.refresh {
-            self.isRefreshing = false
-            let effects = self.manager.reconcile(self.node.cache, at: NodeDriver.now())
-            for effect in effects { self.execute(effect) }
-            self.schedule()
-        }
-    }
-
     private func execute(_ effect: ControllerEffect) {
         switch effect {
         case .send(let id, let request): self.node.request(request) { self.receive($0, for: id) }
@@ -105,7 +86,8 @@ final class ControllerDriver {
             }
         case .reply(let id, let result): self.replyHandlers.removeValue(forKey: id)?(result)
         case .logEvent(let event): self.node.recordEvent(event, at: WallClock.read())
-        case .setWarnings(let texts, let subject): self.node.setWarnings(texts, about: subject)
+        case .setWarnings(let texts, let subject):
+            self.node.setWarnings(.jobs, texts, about: subject)
         case .invariantViolated(let violation):
             self.node.logger.error("invariant violated", metadata: ["rule": "\(violation.rule)"])
         }
@@ -113,7 +95,7 @@ final class ControllerDriver {
 
     private func receive(_ response: NodeResponse, for id: RequestID) {
         self.manager.receive(response, for: id, at: NodeDriver.now())
-        self.schedule()
+        self.reconciler.schedule()
     }
 
     private func warnAboutUnsent(_ message: AlertPolicy.Message) {

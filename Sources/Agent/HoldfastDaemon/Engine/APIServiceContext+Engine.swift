@@ -91,12 +91,12 @@ extension NodeRequest {
     var newClusterName: String? { if case .createCluster(let name) = self { name } else { nil } }
 }
 
-extension EngineCheckDocument.Finding {
+extension FindingDocument {
     init(_ finding: StoreFinding) {
         switch finding {
-        case .passed(let text): self.init(state: "ok", text: text)
-        case .warning(let error): self.init(state: "warn", text: error.reason, hint: error.advice)
-        case .failure(let error): self.init(state: "fail", text: error.reason, hint: error.advice)
+        case .passed(let text): self.init(.engine, .ok, text)
+        case .warning(let error): self.init(.engine, .warning, error.reason, hint: error.advice)
+        case .failure(let error): self.init(.engine, .failure, error.reason, hint: error.advice)
         }
     }
 }

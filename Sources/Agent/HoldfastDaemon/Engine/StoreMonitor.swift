@@ -1,3 +1,4 @@
+import HoldfastAPI
 import HoldfastCore
 import HoldfastEngine
 import HoldfastNode
@@ -29,7 +30,8 @@ final class StoreMonitor {
         self.store.checkPlacement(host: self.node.host, members: self.node.cache.members, on: loop)
             .assumeIsolated().whenSuccess { risk in
                 self.node.setWarnings(
-                    risk.map { ["\($0.reason); \($0.advice)"] } ?? [], about: "store server")
+                    .engine, risk.map { ["\($0.reason); \($0.advice)"] } ?? [],
+                    about: "store server")
             }
         self.store.checkLogin(cluster: cluster.name, on: loop).assumeIsolated().whenSuccess {
             error in
@@ -47,7 +49,7 @@ final class StoreMonitor {
             "a new connection to \(self.store.engine) fails, so this host cannot use it after a "
                 + "restart or an interruption: \($0.reason); \($0.advice)"
         }
-        self.node.setWarnings(warning.map { [$0] } ?? [], about: "store login")
+        self.node.setWarnings(.engine, [warning], about: "store login")
         // The warning disappears soon after the repair.
         if error != nil { self.nextCheck = self.node.loop.now + .seconds(4) }
     }

@@ -646,13 +646,13 @@ extension MembershipService {
             self.startPeerDiscovery()
             self.node.refresh {
                 guard self.cache.configuration != nil, !self.cache.health.status.quorum.isAvailable
-                else { return self.node.setWarnings([], about: "discovery") }
+                else { return self.node.setWarnings(.members, [], about: "discovery") }
                 discovery.find(on: self.node.loop).assumeIsolated().whenComplete { result in
                     if case .failure(let failure as PeerDiscovery.Failure) = result {
                         let text = "\(failure.why); \(failure.next)"
-                        return self.node.setWarnings([text], about: "discovery")
+                        return self.node.setWarnings(.members, [text], about: "discovery")
                     }
-                    self.node.setWarnings([], about: "discovery")
+                    self.node.setWarnings(.members, [], about: "discovery")
                     let addresses = (try? result.get()) ?? []
                     for address in addresses where address != self.node.addresses?.advertised {
                         self.join(JoinParameters(address: address)) { _ in }

@@ -64,7 +64,7 @@ extension MetricsSnapshot {
             [("", quorum.ok ? "1" : "0")])
         metric(
             "problem", "Whether 'holdfast status' reports this kind of problem on this host.",
-            ClusterProblemDocument.Kind.allCases.filter { $0 != .unknown }.map { kind in
+            FindingDocument.Kind.problems.map { kind in
                 let isPresent = self.status.problems.contains { $0.kind == kind }
                 return (label("kind", kind.rawValue), isPresent ? "1" : "0")
             })

@@ -264,6 +264,6 @@ final class JobPortOffers {
         self.node.portErrors[host] = errors.isEmpty ? nil : errors
         let summary = "\(host) cannot listen for \(omitted) more \(omitted == 1 ? "job" : "jobs")"
         self.node.setWarnings(
-            errors.map(\.text) + (omitted > 0 ? [summary] : []), about: "ports of \(host)")
+            .jobs, errors.map(\.text) + (omitted > 0 ? [summary] : []), about: "ports of \(host)")
     }
 }

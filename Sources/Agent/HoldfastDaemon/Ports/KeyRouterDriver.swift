@@ -21,9 +21,12 @@ final class KeyRouterDriver {
     private let socketDirectory: JobSocketDirectory
     private var router = KeyRouter(randomness: SystemRandomness.seed())
     private var reservations: RunPortReservations
-    private lazy var timer = WakeUpTimer(loop: self.node.loop) { self.wake() }
-    /// Whether a reconciliation is waiting for the node's current health.
-    private var isRefreshing = false
+    private lazy var reconciler = Reconciler(self.node) {
+        self.router.nextWakeUp(after: $0)
+    } reconcile: {
+        self.renewLease()
+        self.router.reconcile(self.node.cache, at: $0).forEach(self.execute)
+    }
     private var lastRequest: UInt64 = 0
     private var replyHandlers: [UInt64: (KeyAnswer) -> Void] = [:]
     private var node: APILoopNodeClient { self.context.node }
@@ -76,12 +79,12 @@ final class KeyRouterDriver {
 
     func receive(_ event: KeyRouter.Event) {
         self.router.receive(event)
-        self.schedule()
+        self.reconciler.schedule()
     }
 
     func observe(_ update: Learner.Update) {
         if case .key(let key, _, _) = update { self.offers.observe(key) }
-        if self.router.observe(update) { self.schedule() }
+        if self.router.observe(update) { self.reconciler.schedule() }
     }
 
     /// Asks about the run of a key for a request, and calls `completion` within a few seconds.
@@ -163,26 +166,6 @@ final class KeyRouterDriver {
     }
 
     // MARK: Effects
-
-    private func schedule() {
-        // The pending reconciliation covers this input, and schedules the next one.
-        guard !self.isRefreshing else { return }
-        let now = NodeDriver.now()
-        let delay = self.router.nextWakeUp(after: now)
-        if delay == .zero { self.wake() } else { self.timer.set(after: delay, from: now) }
-    }
-
-    private func wake() {
-        guard !exchange(&self.isRefreshing, with: true) else { return }
-        self.node.refresh {
-            self.isRefreshing = false
-            self.renewLease()
-            for effect in self.router.reconcile(self.node.cache, at: NodeDriver.now()) {
-                self.execute(effect)
-            }
-            self.schedule()
-        }
-    }
 
     private func renewLease() {
         let health = self.node.cache.health

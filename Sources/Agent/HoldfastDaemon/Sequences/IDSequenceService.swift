@@ -58,7 +58,8 @@ final class IDSequenceService {
                 self.recentConflict(of: summary.name).map { (name: summary.name, conflict: $0) }
             }
             self.context.node.setWarnings(
-                conflicts.map { $0.conflict.text($0.name) }, about: "kinds of sequences")
+                .sequences, conflicts.map { $0.conflict.text($0.name) }, about: "kinds of sequences"
+            )
             for (name, conflict) in conflicts {
                 for watcher in self.watchers.values where watcher.name == name {
                     watcher.fail(conflict.failure("watch", name))

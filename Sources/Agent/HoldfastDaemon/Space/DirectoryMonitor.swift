@@ -1,3 +1,4 @@
+import HoldfastAPI
 import HoldfastCore
 import HoldfastNode
 import HoldfastStorage
@@ -73,7 +74,7 @@ final class DirectoryMonitor {
                 ? "the store in \(probe.directory) was deleted, replaced or unmounted, so this host loses its writes when "
                     + "its agent restarts; mount it again, or run 'holdfast backup FILE' now"
                 : "cannot use \(probe.directory): \(Errno(rawValue: error).fragment); check the disk and the kernel log"
-            self.node.setWarnings(error == 0 ? [] : [text], about: probe.directory)
+            self.node.setWarnings(.disk, error == 0 ? [] : [text], about: probe.directory)
         }
     }
 

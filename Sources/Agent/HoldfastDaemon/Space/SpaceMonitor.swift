@@ -1,4 +1,5 @@
 import Glibc
+import HoldfastAPI
 import HoldfastControllers
 import HoldfastCore
 import HoldfastNode
@@ -168,7 +169,7 @@ package final class SpaceMonitor {
                 + (shortage.isCritical ? "" : " from users other than operators")
                 + " is refused; \(shortage.advice(on: host))"
         }
-        self.node.setWarnings(warning.map { [$0] } ?? [], about: "space")
+        self.node.setWarnings(.disk, [warning], about: "space")
     }
 }
 

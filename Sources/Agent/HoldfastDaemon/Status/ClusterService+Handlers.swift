@@ -31,7 +31,7 @@ extension ClusterService {
                 request.withRedactionPolicy { redaction in
                     prerequisites.checkDefinedJobs { survey in
                         request.charged { status.prerequisites = survey.report(for: redaction) }
-                        status.warnings += survey.warningsAboutSparedJobs
+                        status.add(FindingDocument.warnings(.jobs, survey.warningsAboutSparedJobs))
                         request.reply(.success(status))
                     }
                 }

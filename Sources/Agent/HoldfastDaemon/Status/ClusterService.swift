@@ -216,26 +216,29 @@ final class ClusterService {
             missing: self.missingHosts(status, cache, now), voterState: self.voteState(status),
             session: Self.session(status),
             containment: status.containment?.description ?? "no guard", users: self.hostInfo.users,
-            warnings: self.warnings(status) + diagnosis.warnings + self.loopLagWarnings(now)
-                + Self.warnings(about: failures) + Self.warnings(aboutOverdue: overdue)
-                + (readsJobs ? Self.dependencyWarnings(cache) : [])
-                + Self.drainWarnings(cache, at: now),
             jobs: jobs,
             loop: StatusDocument.LeaseLoop(longestWaitSeconds: self.node.loopLag.longest.inSeconds),
             summary: StatusFormatter.summary(
                 status, jobs, problems: problems, isLocalOnly: isLocalOnly))
-        document.problems = problems
+        document.add(problems + self.warnings(status) + diagnosis.warnings)
+        func warn(_ kind: FindingDocument.Kind, _ texts: [String]) {
+            document.add(FindingDocument.warnings(kind, texts))
+        }
+        warn(.agent, self.loopLagWarnings(now))
+        warn(.jobs, Self.warnings(about: failures) + Self.warnings(aboutOverdue: overdue))
+        if readsJobs { warn(.jobs, Self.dependencyWarnings(cache)) }
+        warn(.members, Self.drainWarnings(cache, at: now))
         document.window = readsJobs ? cache.maintenanceWindow(at: time) : nil
         if readsJobs, cache.health.isCacheComplete {
             let pools = builder.mixedPools.sorted()
             document.deployments = cache.deployments.rows.filter(\.isOpen).map(
                 { DeploymentDocument($0, self.node.cache) })
             document.mixedPools = pools.map(\.text)
-            document.warnings +=
-                cache.failedDeployments(at: time).filter { !$0.isOpen }.suffix(
-                    Self.maxFailureWarnings
-                ).map(\.summary)
-                + pools.prefix(Self.maxFailureWarnings).map(ClusterCache.warning(aboutMixedPool:))
+            let failed = cache.failedDeployments(at: time).filter { !$0.isOpen }
+            warn(.jobs, failed.suffix(Self.maxFailureWarnings).map(\.summary))
+            warn(
+                .jobs,
+                pools.prefix(Self.maxFailureWarnings).map(ClusterCache.warning(aboutMixedPool:)))
         }
         if cache.isWitness(self.hostInfo.host) { document.summary += "; this host is a witness" }
         if status.quorum.isAvailable, isLocalOnly,
@@ -392,10 +395,14 @@ final class ClusterService {
             areVotersNamed: configuration.areVotersNamed)
     }
 
-    private func warnings(_ status: NodeStatus) -> [String] {
+    private func warnings(_ status: NodeStatus) -> [FindingDocument] {
         var warnings =
-            self.hostInfo.warnings + self.node.cache.health.warnings
-            + self.node.warnings.values.joined().sorted()
+            FindingDocument.warnings(.configuration, self.hostInfo.warnings)
+            + FindingDocument.warnings(.time, self.node.cache.health.warnings)
+            + self.node.warnings.values.joined().sorted { $0.text < $1.text }
+        func warn(_ kind: FindingDocument.Kind, _ text: String?) {
+            warnings += FindingDocument.warnings(kind, [text])
+        }
         let cutOff = status.peers.filter {
             $0.reachedBy != nil && $0.isUnreachable(for: status.livenessTimeout)
         }
@@ -404,12 +411,13 @@ final class ClusterService {
                 cutOff.count > 1
                 ? " The same applies to \(MembershipFormatter.count(cutOff.count - 1, "more host"))."
                 : ""
-            warnings.append(
+            warn(
+                .address,
                 "the link between \(self.hostInfo.host) and \(peer.host) is broken. \(peer.host) is up and "
                     + "reaches \(voter), so its jobs continue, but their ports and logs are unavailable here. "
                     + "Check the network and the firewalls between the two hosts.\(others)")
         }
-        if let warning = self.node.faultToleranceWarning() { warnings.append(warning) }
+        warn(.members, self.node.faultToleranceWarning())
         let cache = self.node.cache
         let stalled = cache.hosts.filter { host in
             guard host != self.hostInfo.host, let record = cache.sessions[host]?.record else {
@@ -419,49 +427,56 @@ final class ClusterService {
         }
         if !stalled.isEmpty {
             let names = stalled.map(\.text).joined(separator: ", ")
-            warnings.append("disk writes are stalled on \(names); run 'holdfast status' there")
+            warn(.disk, "disk writes are stalled on \(names); run 'holdfast status' there")
         }
         let sequences = cache.entries.dropSortedPrefix { $0.bucket < .sequences }.prefix {
             $0.key.bucket == .sequences
         }
         if let name = sequences.first(where: { $0.value.record.fence > 0 })?.key.key {
-            warnings.append(
+            warn(
+                .sequences,
                 "sequence '\(name)' is held after a recovery, and issues no numbers; see 'holdfast seq list \(shell: name)'"
             )
         }
-        if let warning = self.zoneWarning { warnings.append(warning) }
+        warn(.members, self.zoneWarning)
         if let engine = self.hostInfo.store?.engine, status.configuration?.engine == .builtin {
-            warnings.append(
+            warn(
+                .configuration,
                 "'engine' has no effect, because the cluster was created without \(engine). To "
                     + "move it there, use 'holdfast backup' and 'holdfast init --from'")
         }
-        if let warning = EngineAdvice(status)?.outageToleranceWarning { warnings.append(warning) }
-        if let warning = status.store?.warning { warnings.append(warning) }
-        if let warning = self.keyWarning { warnings.append(warning) }
+        warn(.engine, EngineAdvice(status)?.outageToleranceWarning)
+        warn(.engine, status.store?.warning)
+        warn(.members, self.keyWarning)
         if case .verifying(let responses, let need) = status.votingState, responses < need,
             status.store == nil
         {
-            warnings.append(
+            warn(
+                .members,
                 "this host cannot vote until other voters confirm that its data "
                     + "directory is up to date (\(need - responses) more needed)")
         }
         if !status.quorum.isAvailable, !status.peers.isEmpty,
             status.peers.allSatisfy({ $0.sinceLastMessage == nil })
         {
-            warnings.append(
+            warn(
+                .address,
                 "no other host has been reachable since this agent started. If their "
                     + "addresses changed, run 'holdfast reach ADDRESS'. If all were replaced, "
                     + "run 'holdfast invite' on a new host and 'holdfast join' here"
             )
         }
         if let containment = status.containment, containment != .cgroup {
-            warnings.append(
-                StatusDocument.warning(containment: "\(containment)")
+            warn(
+                .processTrees,
+                "containment is '\(containment)', so a process that detaches from its parent may "
+                    + "outlive its job. Cgroups are not used because "
                     + (status.cgroupFailure ?? "the guard cannot use them; see its log"))
         }
         let host = self.hostInfo.host
         if self.node.cache.sessions[host]?.record.candidate(host).lacksCgroups == true {
-            warnings.append(
+            warn(
+                .jobs,
                 "this host takes no new or changed jobs without cgroups, unless its configuration "
                     + "has 'allow: {without_cgroups: [jobs]}'")
         }

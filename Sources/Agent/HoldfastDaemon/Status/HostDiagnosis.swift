@@ -116,25 +116,24 @@ package struct HostDiagnosis {
     }
 
     /// The conditions that require operator action, most urgent first.
-    package var problems: [ClusterProblemDocument] {
-        ClusterProblemDocument.Kind.allCases.compactMap { kind in
-            self.describe(kind).map { ClusterProblemDocument(kind, $0.text, hint: $0.hint) }
+    package var problems: [FindingDocument] {
+        FindingDocument.Kind.problems.compactMap { kind in
+            self.describe(kind).map { FindingDocument(kind, .failure, $0.text, hint: $0.hint) }
         }
     }
 
     /// Warnings about conditions that have cleared or do not affect jobs yet.
-    package var warnings: [String] {
-        var warnings: [String] = []
-        if let warning = self.lostOutputWarning { warnings.append(warning) }
-        if let warning = self.lowDiskWarning { warnings.append(warning) }
-        if let commit = self.slowCommit, self.slowDisk == nil, commit.age < Self.reportingPeriod {
-            warnings.append(
-                "a disk write took \(Self.text(commit.duration)), \(Self.text(commit.age)) ago")
+    package var warnings: [FindingDocument] {
+        let slowWrite = self.slowCommit.flatMap {
+            self.slowDisk == nil && $0.age < Self.reportingPeriod
+                ? "a disk write took \(Self.text($0.duration)), \(Self.text($0.age)) ago" : nil
         }
-        if let reason = self.lastCrash, self.crashLoop == nil {
-            warnings.append("the agent exited unexpectedly in the last 10 minutes: \(reason)")
+        let crash = (self.crashLoop == nil ? self.lastCrash : nil).map {
+            "the agent exited unexpectedly in the last 10 minutes: \($0)"
         }
-        return warnings
+        return FindingDocument.warnings(
+            .disk, [self.lostOutputWarning, self.lowDiskWarning, slowWrite])
+            + FindingDocument.warnings(.agent, [crash])
     }
 
     /// The problems of this host that the cluster alerts report.
@@ -168,7 +167,7 @@ package struct HostDiagnosis {
 
     private typealias Description = (text: String, hint: String)
 
-    private func describe(_ kind: ClusterProblemDocument.Kind) -> Description? {
+    private func describe(_ kind: FindingDocument.Kind) -> Description? {
         switch kind {
         case .splitBrain: self.splitBrain
         case .hostCloned: self.clonedHost
@@ -193,7 +192,7 @@ package struct HostDiagnosis {
         case .jobKeepsLosingHost: self.repeatedlyLostJob
         case .scheduleBlocked: self.blockedSchedule
         case .alertUndelivered: self.undeliveredAlert
-        case .unknown: nil
+        default: nil
         }
     }
 

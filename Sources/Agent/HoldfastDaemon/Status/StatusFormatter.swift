@@ -15,7 +15,7 @@ package enum StatusFormatter {
     /// - Returns: One line, which starts with "quorum:" or "STORE is available" only if there is no problem.
     package static func summary(
         _ status: NodeStatus, _ jobs: StatusDocument.JobCounts,
-        problems: [ClusterProblemDocument] = [],
+        problems: [FindingDocument] = [],
         isLocalOnly: Bool = false
     ) -> String {
         let store = status.configuration.flatMap { $0.engine == .builtin ? nil : $0.engine }

@@ -62,26 +62,11 @@ package struct EngineDocument: Codable, Hashable, Sendable {
 
 /// The response to `GET /v1/engine/check`.
 package struct EngineCheckDocument: Codable, Hashable, Sendable {
-    /// The result of one check.
-    package struct Finding: Codable, Hashable, Sendable {
-        /// `ok`, `warn`, or `fail` if no cluster can be created.
-        package var state: String
-        /// The description of the finding.
-        package var text: String
-        /// What to do about a warning or a failure.
-        package var hint: String?
-
-        package init(state: String, text: String, hint: String? = nil) {
-            self.state = state
-            self.text = text
-            self.hint = hint
-        }
-    }
-
     /// The findings.
     ///
-    /// There are none if the host configuration names no external store.
-    package var findings: [Finding]
+    /// There are none if the host configuration names no external store. A failure means that no
+    /// cluster can be created.
+    package var findings: [FindingDocument]
 
-    package init(findings: [Finding]) { self.findings = findings }
+    package init(findings: [FindingDocument]) { self.findings = findings }
 }

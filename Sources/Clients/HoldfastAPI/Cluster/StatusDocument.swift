@@ -249,10 +249,14 @@ package struct StatusDocument: Codable, Hashable, Sendable {
     package var configurationFile: String?
     /// A description of the users that jobs may run as on this host.
     package var users: String
-    /// Conditions that need an operator, most urgent first.
-    package var problems: [ClusterProblemDocument] = []
-    /// Human-readable descriptions of conditions that deserve attention.
-    package var warnings: [String]
+    /// The problems, most urgent first, and then the warnings, each with its code.
+    ///
+    /// It is absent if there are none.
+    package private(set) var findings: [FindingDocument]?
+    /// The findings that need an operator.
+    package var problems: [FindingDocument] = []
+    /// The texts of the other findings.
+    package var warnings: [String] = []
     /// The open deployments, oldest first.
     ///
     /// It is absent if the responding host has not loaded all jobs.
@@ -284,7 +288,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         cluster: String, clusterID: String?, host: String, version: String, quorum: Quorum,
         missing: [MissingHost] = [], voterState: String, session: Session, containment: String,
         users: String,
-        warnings: [String] = [], jobs: JobCounts,
+        jobs: JobCounts,
         loop: LeaseLoop = LeaseLoop(longestWaitSeconds: 0), summary: String
     ) {
         self.cluster = cluster
@@ -297,7 +301,6 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         self.session = session
         self.containment = containment
         self.users = users
-        self.warnings = warnings
         self.jobs = jobs
         self.loop = loop
         self.summary = summary
@@ -310,7 +313,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         case voterState = "voter_state"
         case session
         case containment, users, warnings, jobs, loop, summary, problems, address, replica
-        case prerequisites, engine, loading, deployments, window
+        case findings, prerequisites, engine, loading, deployments, window
         case mixedPools = "mixed_pools"
         case portErrors = "port_errors"
         case configurationFile = "configuration_file"
@@ -319,11 +322,11 @@ package struct StatusDocument: Codable, Hashable, Sendable {
 }
 
 extension StatusDocument {
-    /// Returns the start of the warning for a guard that has to contain processes without cgroups.
-    ///
-    /// The cause follows, then a semicolon and the remedy.
-    package static func warning(containment: String) -> String {
-        "containment is '\(containment)', so a process that detaches from its parent may outlive "
-            + "its job. Cgroups are not used because "
+    /// Appends findings, and lists each as a problem or as a warning.
+    package mutating func add(_ findings: [FindingDocument]) {
+        guard !findings.isEmpty else { return }
+        self.findings = (self.findings ?? []) + findings
+        self.problems += findings.filter { $0.state == .failure }
+        self.warnings += findings.filter { $0.state != .failure }.map(\.text)
     }
 }

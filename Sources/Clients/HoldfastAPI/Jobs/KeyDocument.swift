@@ -430,18 +430,16 @@ public struct KeyDocument: Codable, Sendable {
 }
 
 extension KeyDocument {
-    private static let unreadableReason = "written by a newer version of Holdfast"
-
     /// Creates the item of a list for a key whose record a later release has written.
     package init(unreadable key: String) {
         self.init(
-            key: key, state: .unknown, reason: Self.unreadableReason,
+            key: key, state: .unknown, reason: "written by a newer version of Holdfast",
             basis: .cached, desiredState: .unknown)
     }
 
     /// Throws if the agent cannot read the key's record.
     package func requireReadable(_ summary: @autoclosure () -> String) throws(APIFailure) {
-        guard self.phase == .unknown, self.reason == Self.unreadableReason else { return }
+        guard self.phase == .unknown, self.desiredState == .unknown else { return }
         throw .unreadable(summary(), record: "the record of '\(self.key)'")
     }
 

@@ -79,7 +79,7 @@ extension APIFailure {
 
 extension HoldfastClient {
     /// Returns the problems that `status` shows.
-    func problems(checksJobs: Bool = false) throws -> [ClusterProblemDocument] {
+    func problems(checksJobs: Bool = false) throws -> [FindingDocument] {
         try self.send(EndpointRequest(.status).with(.checkJobs, checksJobs)).problems
     }
 

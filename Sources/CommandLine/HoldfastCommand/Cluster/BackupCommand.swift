@@ -132,11 +132,11 @@ struct BackupCommand: ParsableCommand {
             exitStatus: .cannotCreate)
     }
 
-    private static func mayBeOutdated(_ problem: ClusterProblemDocument) -> Bool {
+    private static func mayBeOutdated(_ problem: FindingDocument) -> Bool {
         [.onHold, .splitBrain].contains(problem.kind)
     }
 
-    private static func warn(of problems: [ClusterProblemDocument]) {
+    private static func warn(of problems: [FindingDocument]) {
         for problem in problems
         where problem.kind == .recordUnreadable || Self.mayBeOutdated(problem) {
             let effect =

@@ -70,7 +70,7 @@ final class DevBootstrap: Sendable {
                 do {
                     // Unlike a failed 'init', this check leaves no event.
                     let findings = try first.client.send(.checkEngine).findings
-                    if attempt < 499, let failed = findings.first(where: { $0.state == "fail" }) {
+                    if attempt < 499, let failed = findings.first(where: { $0.state == .failure }) {
                         self.record(obstacle: failed.text)
                         attempt += 1
                         usleep(Self.pollIntervalMicroseconds)

@@ -30,7 +30,7 @@ struct DoctorCommand: ParsableCommand {
             """)
 
     private struct Report: Encodable {
-        var findings: [DoctorFinding]
+        var findings: [DoctorRow]
         var promise: String
     }
 
@@ -74,7 +74,7 @@ struct DoctorCommand: ParsableCommand {
             } catch  where status.engine?.ok != nil {
                 probe.engine = [
                     .init(
-                        state: "warn", text: "the agent did not test the external store",
+                        .engine, .warning, "the agent did not test the external store",
                         hint: "run 'holdfast doctor' as an administrator")
                 ]
             } catch {}
@@ -85,9 +85,11 @@ struct DoctorCommand: ParsableCommand {
                     + (status.engine?.commitSeconds ?? 0)
             }
             probe.containment = status.containment
-            probe.problems = status.problems
             probe.address = status.address
-            probe.warnings = status.warnings
+            // An agent that is not upgraded yet has no codes for its warnings.
+            probe.reported =
+                status.findings ?? status.problems
+                + FindingDocument.warnings(.unknown, status.warnings)
         }
         probe.configuration = file.flatMap(HostConfigurationCheck.run)
         let findings = probe.findings
@@ -112,10 +114,10 @@ struct DoctorCommand: ParsableCommand {
         return jobs
     }
 
-    static func lines(_ findings: [DoctorFinding], _ guarantee: String, _ style: TerminalStyle)
+    static func lines(_ findings: [DoctorRow], _ guarantee: String, _ style: TerminalStyle)
         -> [String]
     {
-        let colors: [DoctorFinding.State: TerminalStyle.Color] = [
+        let colors: [FindingDocument.State: TerminalStyle.Color] = [
             .ok: .success, .warning: .warning, .failure: .failure,
         ]
         let width = findings.map(\.subject.count).max() ?? 0
@@ -126,7 +128,7 @@ struct DoctorCommand: ParsableCommand {
                 + finding.subject.padded(to: width) + "  "
                 + TerminalSanitizer.sanitize(finding.found)
             let indent = String(repeating: " ", count: 6 + 2 + width + 2)
-            return [line] + (finding.next.map { [indent + style.colorize("→ " + $0, .dim)] } ?? [])
+            return [line] + (finding.hint.map { [indent + style.colorize("→ " + $0, .dim)] } ?? [])
         } + ["", style.colorize(guarantee, .bold)]
     }
 }

@@ -63,14 +63,13 @@ package struct DoctorMeasurements: Equatable, Sendable {
     package var roundTripSeconds = 0.0
     /// The containment mechanism that the agent reports, or `nil` if no agent responds.
     package var containment: String?
-    package var warnings: [String] = []
-    /// The problems that the agent reports.
-    package var problems: [ClusterProblemDocument] = []
+    /// The problems and warnings that the agent reports.
+    package var reported: [FindingDocument] = []
     /// The address that the agent advertises, or `nil` if no agent responds or the agent does not
     /// listen for peers.
     package var address: String?
     /// The results of the agent's checks of its external store.
-    package var engine: [EngineCheckDocument.Finding] = []
+    package var engine: [FindingDocument] = []
     /// The replaced files that this machine's jobs use, or `nil` if its jobs are unknown.
     package var replacedFiles: ReplacedFileScan?
     /// The result of checking the host configuration, or `nil` if this machine has none.

@@ -71,7 +71,7 @@ struct StatusCommand: ParsableCommand {
         _ status: StatusDocument, details: [(String, String)], _ style: TerminalStyle
     ) -> [String] {
         let id = status.clusterID.map { " (\($0.prefix(8)))" } ?? ""
-        var rows = status.problems.flatMap { [("problem", $0.text), ("hint", $0.hint)] }
+        var rows = status.problems.flatMap { [("problem", $0.text), ("hint", $0.hint ?? "")] }
         rows += status.missing.map { ("missing", $0.text) }
         rows += status.warnings.map { ("warning", $0) }
         if let window = status.window {

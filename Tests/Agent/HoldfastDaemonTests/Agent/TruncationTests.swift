@@ -69,7 +69,9 @@ struct TruncationTests {
                 for key in keys {
                     client.controllers.observe(.key(key, before: KeyRecord(), now: chosen))
                 }
-                client.refresh { promise.succeed(client.warnings["run history"] ?? []) }
+                client.refresh {
+                    promise.succeed(client.warnings["run history"]?.map(\.text) ?? [])
+                }
             }
         }
         #expect(warnings.count == 1 && warnings.allSatisfy { $0.contains("may omit runs") })

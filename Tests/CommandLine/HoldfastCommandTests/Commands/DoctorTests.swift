@@ -1,4 +1,5 @@
 import Foundation
+import HoldfastAPI
 import HoldfastCommand
 import HoldfastLinux
 import Testing
@@ -18,13 +19,13 @@ struct DoctorTests {
         return probe
     }
 
-    private static func states(_ probe: DoctorMeasurements) -> [String: DoctorFinding.State] {
+    private static func states(_ probe: DoctorMeasurements) -> [String: FindingDocument.State] {
         Dictionary(uniqueKeysWithValues: probe.findings.map { ($0.subject, $0.state) })
     }
 
     @Test("A healthy host has no problems and gets the full guarantee")
     func healthyHost() {
-        #expect(Self.healthyProbe.findings.allSatisfy { $0.state == .ok && $0.next == nil })
+        #expect(Self.healthyProbe.findings.allSatisfy { $0.state == .ok && $0.hint == nil })
         #expect(Self.healthyProbe.guarantee.contains("never execute at the same time. "))
     }
 
@@ -42,7 +43,7 @@ struct DoctorTests {
 
     /// Host deficiencies, each with the subject and the state of the finding that it must produce.
     private static let deficiencies:
-        [(@Sendable (inout DoctorMeasurements) -> Void, String, DoctorFinding.State)] = [
+        [(@Sendable (inout DoctorMeasurements) -> Void, String, FindingDocument.State)] = [
             ({ $0.cgroups = nil }, "process trees", .warning),
             ({ $0.cgroups?.creationError = EACCES }, "process trees", .warning),
             ({ $0.cgroups?.creationError = EROFS }, "process trees", .warning),
@@ -59,7 +60,7 @@ struct DoctorTests {
             ({ $0.disk?.median = .milliseconds(80) }, "disk", .warning),
             ({ $0.disk?.worst = .seconds(2) }, "disk", .failure),
             ({ $0.disk?.unsafeFileSystem = "nfs" }, "disk", .warning),
-            ({ $0.warnings = ["late"] }, "agent", .warning),
+            ({ $0.reported = [.init(.agent, .warning, "late")] }, "agent", .warning),
         ]
 
     @Test("Each deficiency changes exactly one finding", arguments: Self.deficiencies.indices)
@@ -84,6 +85,16 @@ struct DoctorTests {
         #expect(probe.guarantee.contains("except when a process detaches"))
         (probe.isVirtual, probe.hasVMClock) = (true, false)
         #expect(probe.guarantee.contains(", or after a VM pause longer than the lease. "))
+    }
+
+    @Test("The agent's findings replace those of the same code, whatever their wording")
+    func agentFindingsReplaceOwn() {
+        var probe = Self.healthyProbe
+        (probe.containment, probe.address) = ("group", "192.0.2.1:7411")
+        #expect(Self.states(probe)["address"] == .ok)
+        probe.reported = [.init(.processTrees, .warning, "a"), .init(.address, .warning, "b")]
+        let rows = probe.findings.filter { [.processTrees, .address].contains($0.kind) }
+        #expect(rows.map { "\($0.subject): \($0.found)" } == ["process trees: a", "agent: b"])
     }
 
     @Test("A job is named if one of its processes uses a replaced file")

@@ -165,7 +165,7 @@ extension EndToEndTests {
                 (try? old.api.send(.status))?.summary.contains("was removed from test") == true
             }
             let status = try old.api.send(.status)
-            #expect(status.problems.first?.hint.contains("holdfast leave") == true)
+            #expect(status.problems.first?.hint?.contains("holdfast leave") == true)
             #expect(status.session.state != "open")
             try cluster.waitUntilServing()
         }

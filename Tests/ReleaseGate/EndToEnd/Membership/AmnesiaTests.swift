@@ -40,7 +40,9 @@ extension EndToEndTests {
                 // vote.
                 try cluster.waitUntilServing()
                 let problem = try #require(try third.api.send(.status).problems.first)
-                #expect(problem.kind == .voterRolledBack && problem.hint.contains("holdfast leave"))
+                #expect(
+                    problem.kind == .voterRolledBack
+                        && problem.hint?.contains("holdfast leave") == true)
                 try cluster.apply(
                     "  mail: {command: [sleep, '1000'], hosts: {require: {zone: z3}}}\n")
                 let mail = try cluster.waitUntilRunning("mail")

@@ -329,15 +329,16 @@ extension EndToEndTests {
 extension Cluster {
     /// Waits until a host reports a problem of the given kind whose hint quotes all of `commands`.
     func wait(
-        for kind: ClusterProblemDocument.Kind, at host: TestHost? = nil, naming commands: String...
+        for kind: FindingDocument.Kind, at host: TestHost? = nil, naming commands: String...
     ) throws {
         let host = host ?? self.hosts[0]
-        var problems: [ClusterProblemDocument] = []
+        var problems: [FindingDocument] = []
         do {
             try MonotonicClock.wait(40, until: "a problem") {
                 problems = (try? host.api.send(.status))?.problems ?? []
                 return problems.contains { problem in
-                    problem.kind == kind && commands.allSatisfy { problem.hint.contains("'\($0)'") }
+                    problem.kind == kind
+                        && commands.allSatisfy { problem.hint?.contains("'\($0)'") == true }
                 }
             }
         } catch {

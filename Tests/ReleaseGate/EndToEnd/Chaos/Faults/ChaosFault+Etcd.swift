@@ -116,7 +116,7 @@ extension FaultContext {
     }
 
     /// Waits until the voter reports a problem, and then until every lease has expired.
-    func waitForProblem(_ kind: ClusterProblemDocument.Kind, saying text: String) throws {
+    func waitForProblem(_ kind: FindingDocument.Kind, saying text: String) throws {
         try MonotonicClock.wait(30, until: "the voter to report \(kind)") {
             let problems = try self.cluster.voter.api.send(.status).problems
             return problems.contains { $0.kind == kind && $0.text.contains(text) }
