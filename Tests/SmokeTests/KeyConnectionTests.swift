@@ -18,11 +18,14 @@ struct KeyConnectionTests {
                 """
                   tcp@: {command: [\(program), serve], port: {}, \(common)}
                   unix@: {command: [\(program), serve], socket: {}, \(common)}
+                  all@: {command: [\(program), serve], socket: {}, stop: {processes: all, grace: 500ms}, \(common)}
+                  killed@: {command: [\(program), serve], socket: {}, stop: {grace: 200ms}, \(common)}
                   wrapped@: {shell: '\(program) serve; exit $?', port: {}, \(common)}
                 """)
             try cluster.expectCommand("\(program) check tcp@1")
             try cluster.expectCommand("\(program) check unix@1", at: cluster.hosts[1])
             try cluster.expectCommand("\(program) check wrapped@1")
+            try cluster.expectCommand("\(program) stop all@1 && \(program) stop killed@1")
             try cluster.expectCommand(
                 "echo kill 5 | holdfast connect tcp@2", status: 74, prints: "xxxxx")
             try cluster.expectCommand("echo exit0 5 | holdfast connect unix@2", prints: "xxxxx")

@@ -3,6 +3,7 @@
 
     endings.py serve                 is the job: it reads a line "ENDING SIZE", answers, and ends in that way
     endings.py check KEY             tries every ending on a key
+    endings.py stop KEY              stops a key while a worker of its process is answering, and expects a reset
     endings.py hang KEY FILE         creates the file in the middle of an answer, and expects a reset
 """
 import contextlib
@@ -26,6 +27,11 @@ def serve():
         with server.accept()[0] as client, client.makefile("rb") as lines, contextlib.suppress(ConnectionError):
             for line in lines:
                 ending, size = line.split()
+                if ending == b"fork":
+                    signal.signal(signal.SIGTERM, signal.SIG_IGN)
+                    if os.fork():
+                        break
+                    signal.signal(signal.SIGTERM, signal.SIG_DFL)
                 client.sendall(b"x" * int(size))
                 if ending == b"close":
                     break
@@ -79,6 +85,14 @@ def check(key):
         connect(key).close()
         found = read(connection)
         assert found == (150000, True), found
+
+
+def stop(key):
+    with connect(key) as connection:
+        connection.sendall(b"fork 1\n")
+        assert connection.recv(1) == b"x"
+        subprocess.run(["holdfast", "stop", key], check=True, stdout=subprocess.DEVNULL)
+        assert read(connection) == (0, False)
 
 
 def hang(key, file):

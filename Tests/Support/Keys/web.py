@@ -37,6 +37,8 @@ class Handler(socketserver.StreamRequestHandler):
             for chunk in self.chunks():
                 send(b"%x\r\n%s\r\n" % (len(chunk), chunk))
             send(b"0\r\n\r\n")
+        elif path == "/latin":
+            send(b"HTTP/1.0 200 OK\nX-Name: %s\n\n\xe9\n" % headers["X-Name"].encode("latin-1"))
         elif path == "/socket":
             send(b"HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\r\n" + KEY)
             while data := self.rfile.read1(65536):
@@ -46,6 +48,7 @@ class Handler(socketserver.StreamRequestHandler):
                 "/": whole(KEY), "/unframed": UNFRAMED + KEY, "/large": UNFRAMED + b"x" * 20_000_000,
                 "/twice": whole(KEY) + whole(b"smuggled"), "/hints": b"HTTP/1.1 103 Early Hints\r\n\r\n" + whole(KEY),
                 "/empty": b"HTTP/1.1 204 No Content\r\n\r\n", "/early": whole(b"too large", b"413 Too Large"),
+                "/early-long": UNFRAMED + b"x" * 150_000,
                 "/garbage": b"hello\r\n", "/silent": b"", "/short": whole(KEY)[:-1],
                 "/die": UNFRAMED + KEY, "/die-chunked": CHUNKED + b"1\r\nx\r\n",
             }[path])
@@ -75,7 +78,7 @@ class Connection:
 
     def send(self, path, *keys, method="GET", fields="", version="1.1", body=b""):
         keys = "".join(f"Holdfast-Key: {key}\r\n" for key in keys)
-        self.socket.sendall(f"{method} {path} HTTP/{version}\r\nHost: a\r\n{keys}{fields}\r\n".encode() + body)
+        self.socket.sendall(f"{method} {path} HTTP/{version}\r\nHost: a\r\n{keys}{fields}\r\n".encode("latin-1") + body)
         return self
 
     def head(self, method="GET"):
@@ -97,6 +100,9 @@ def check_reuse():
     assert connection.send("/empty", "web@a").answer() == (204, b"")
     for path in ["/", "/unframed"]:
         assert connection.send(path, "web@a", method="HEAD").answer("HEAD") == (200, b"")
+    for name in ["caf\xe9", "\xc3\xa9 \xef\x9f\xa9"]:
+        response = connection.send("/latin", "web@a", fields=f"X-Name: {name}\r\n").head()
+        assert (response.getheader("X-Name"), response.read()) == (name, b"\xe9\n")
     keys = ["web@a", "web@c", "web@b"] * 5
     for key in keys:
         connection.send("/", key)
@@ -125,6 +131,9 @@ def check_streams():
     assert response.read() == b""
     connection = Connection().send("/early", "web@a", method="POST", fields=f"Content-Length: {len(body)}\r\n", body=body)
     assert connection.answer() == (413, b"too large")
+    for size in [50_000, len(body)] * 5:
+        connection = Connection().send("/early-long", "web@a", method="POST", fields=f"Content-Length: {size}\r\n", body=body[:size])
+        assert connection.answer() == (200, b"x" * 150_000), size
     connection = Connection().send("/socket", "web@b", fields="Upgrade: websocket\r\nConnection: Upgrade\r\n", body=b"1")
     assert connection.readline().split()[1] == b"101" and http.client.parse_headers(connection)["Upgrade"]
     assert connection.read(6) == b"web@b1"

@@ -101,6 +101,8 @@ final class KeyRouterDriver {
         case .clientsLeft(let key): self.receive(.clientsLeft(key))
         case .routeUnused(let key): self.receive(.routeUnused(key))
         case .runIsIdle(let key, let token): self.node.send(.runClosedAsIdle(key, token))
+        // A reconciliation that is due has asked for its refresh earlier.
+        case .needsCurrentRoutes(let promise): self.node.refresh { promise.succeed() }
         }
     }
 
@@ -210,6 +212,7 @@ final class KeyRouterDriver {
             converted.processID = run.processID
             converted.areProcessesVisible = ProcStat.hasMemory(run.processID)
             converted.serverProcessID = RunProcesses.server(below: run.processID)
+            converted.stopsAllProcesses = run.spec.plan.stopsAllProcesses
             converted.idleTimeout = run.spec.port?.idleTimeout
             converted.targets = self.reservations.addresses(of: key, route.token, run.spec)
         }

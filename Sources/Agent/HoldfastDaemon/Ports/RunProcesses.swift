@@ -11,7 +11,9 @@ struct RunProcesses: RunProcessInspector {
         return peer.processID
     }
 
-    func isExiting(_ processID: Int32) -> Bool { !ProcStat.hasMemory(processID) }
+    func isExiting(_ processID: Int32) -> Bool {
+        !ProcStat.hasMemory(processID) || ProcStat.isDying(processID)
+    }
 
     /// Returns the last of a chain of only children, which is the server if the main process is a wrapper.
     static func server(below processID: Int32) -> Int32? {

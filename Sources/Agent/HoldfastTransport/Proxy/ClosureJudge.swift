@@ -12,6 +12,8 @@ final class ClosureJudge {
 
     /// The process that listens, if the main process may be only its wrapper.
     var serverProcessID: Int32?
+    /// Returns whether no stop has begun, if that would kill a worker while the main process lives.
+    var isSpared: (() -> Bool)?
     private var mainProcessID: Int32?
     /// Whether the run has exited by itself and with success, or `nil` while it is running.
     private(set) var hasExitedCleanly: Bool?
@@ -28,7 +30,10 @@ final class ClosureJudge {
         if let hasExitedCleanly { return completion(hasExitedCleanly) }
         let isMainGone = self.mainProcessID.map(self.proxy.processes.isExiting) == true
         guard isMainGone || self.serverProcessID.map(self.proxy.processes.isExiting) == true else {
-            return completion(true)
+            guard let isSpared else { return completion(true) }
+            let routes = self.proxy.loop.makePromise(of: Void.self)
+            routes.futureResult.assumeIsolated().whenSuccess { completion(isSpared()) }
+            return self.proxy.report(.needsCurrentRoutes(routes))
         }
         let timeout = isMainGone ? Self.exitTimeout : Self.wrapperTimeout
         let timer = self.proxy.loop.assumeIsolated().scheduleTask(in: timeout) {
@@ -61,6 +66,6 @@ package protocol RunProcessInspector {
     /// Returns the process that listens at the other end of a Unix socket, or `nil` unless it belongs to the run.
     func listener(of socket: CInt, inRun mainProcessID: Int32) -> Int32?
 
-    /// Returns whether a process is gone, or has begun to close its files because it exits.
+    /// Returns whether a process is gone, has been killed, or has begun to close its files because it exits.
     func isExiting(_ processID: Int32) -> Bool
 }

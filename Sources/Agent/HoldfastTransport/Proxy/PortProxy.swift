@@ -241,10 +241,14 @@ package final class PortProxy {
             let target = job.admit(endpoint, to: token, port: port)
         else { return client.handle(.reset) }
         endpoint.isJob = true
+        endpoint.losesOutputOnReset = target.pathname == nil
         (endpoint.peer, client.peer) = (client, endpoint)
         let judge = ClosureJudge(
             mainProcessID: job.route.areProcessesVisible ? job.route.processID : nil, self)
         judge.serverProcessID = job.route.serverProcessID
+        if job.route.stopsAllProcesses {
+            judge.isSpared = { job.route.token == token && job.route.host == self.host }
+        }
         endpoint.judge = judge
         // A run that has exited can add nothing to its answer.
         endpoint.mayForward = { judge.hasExitedCleanly != nil || .now() < self.leaseDeadline }

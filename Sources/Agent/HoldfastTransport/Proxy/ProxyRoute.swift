@@ -31,6 +31,8 @@ extension PortProxy {
         package var serverProcessID: Int32?
         /// Whether the agent can see the run's processes, which a mount option of /proc can prevent.
         package var areProcessesVisible = false
+        /// Whether a stop signals all of the run's processes at once.
+        package var stopsAllProcesses = false
         /// How long the run may have no connection before it counts as idle, if it is on this host.
         package var idleTimeout: Duration?
 
@@ -46,6 +48,8 @@ extension PortProxy {
         case routeUnused(Key)
         /// A run on this host accepts no more connections, and must be stopped (C39).
         case runIsIdle(Key, Token)
+        /// The promise must be fulfilled after the routes that reflect all of the node's decisions so far.
+        case needsCurrentRoutes(EventLoopPromise<Void>)
     }
 }
 

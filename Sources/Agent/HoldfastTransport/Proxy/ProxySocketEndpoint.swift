@@ -46,6 +46,8 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
     var isFramed = false
     /// Whether the socket is connected to a job instead of a client.
     var isJob = false
+    /// Whether a reset by the job can discard a part of its answer, which is so for TCP.
+    var losesOutputOnReset = false
     /// The job's share of the stream budget.
     ///
     /// It must be set before the stream opens.
@@ -91,7 +93,11 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
     private var pendingWrites = 0
     /// Whether the socket had an error, in which case EOF does not mean that the input is complete.
     private var hasFailed = false
+    /// Whether the job has closed its socket without reading all input. What it has written is still readable.
+    private var wasReset = false
     private var isFlushDue = false
+    /// Whether NIO is writing to a job. It reads then only after an error, just before it closes the channel.
+    private var isFlushingToJob = false
     private var wantsToRead = true
     private var hasSentEnd = false
     /// Whether the other end has closed the stream deliberately.
@@ -117,7 +123,7 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
         try CloseOnErrorReceiveBufferAllocator.install(
             on: channel, readBytes: ProxyStreamFrame.maxDataBytes,
             readLimit: { this.value.readLimit(of: $0) },
-            onError: { this.value.hasFailed = true })
+            onError: { this.value.didSeeError() })
         try PassedDescriptorDefense.protectReads(of: channel) { this.value.hasFailed = true }
         try channel.pipeline.syncOperations.addHandler(self)
         // Set this now, so that the connection is also reset if this process dies.
@@ -144,6 +150,11 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
         self.peer?.handle(frame)
     }
 
+    private func didSeeError() {
+        if self.isJob { self.wasReset = true } else { self.hasFailed = true }
+    }
+
+    private var mayLackOutput: Bool { self.wasReset && self.losesOutputOnReset }
     private var hasRunEnded: Bool { self.judge?.hasExitedCleanly != nil }
 
     // MARK: Frames from the peer
@@ -210,7 +221,9 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
         context.eventLoop.assumeIsolated().execute {
             self.isFlushDue = false
             if self.pendingWrites == 0 { self.writeUnsent() }
+            self.isFlushingToJob = self.isJob
             self.context?.flush()
+            self.isFlushingToJob = false
         }
     }
 
@@ -353,13 +366,16 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
     /// in the kernel, and `readDirectly` reads them from a duplicate descriptor as credit
     /// arrives.
     private func readLimit(of socket: CInt) -> Int {
-        guard self.isHoldingByte || self.credit < Self.minimumReadBytes else { return self.credit }
+        if self.isFlushingToJob { self.didSeeError() }
+        guard self.isHoldingByte || self.isFlushingToJob || self.credit < Self.minimumReadBytes
+        else { return self.credit }
         guard !self.hasFailed, !self.isClosed, self.drainSocket == nil else { return 0 }
         var byte: UInt8 = 0
         let count =
             self.unreadByte?.availableBytes(in: socket)
             ?? recv(socket, &byte, 1, CInt(MSG_PEEK | MSG_DONTWAIT))
-        if count > 0, self.budget.addSocket(quarters: 3) {
+        // After a failed write, NIO would not report the end of file.
+        if count > 0 || self.isFlushingToJob, self.budget.addSocket(quarters: 3) {
             let duplicate = fcntl(socket, F_DUPFD_CLOEXEC, 0)
             if duplicate >= 0 { self.drainSocket = duplicate } else { self.budget.removeSocket() }
             self.drainReference = self.drainSocket.flatMap(DescriptorDisposalClient.reference)
@@ -394,8 +410,10 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
         var bytes = ByteBuffer()
         var count = 0
         bytes.writeWithUnsafeMutableBytes(minimumWritableBytes: size) {
+            errno = 0
             count = PassedDescriptorDefense.receive(
                 from: socket, into: .init(rebasing: $0[..<size]))
+            if count < 0, errno == ECONNRESET, self.isJob { (count, self.wasReset) = (0, true) }
             return max(0, count)
         }
         return count < 0 ? nil : bytes
@@ -418,7 +436,7 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
             self.closure = isClosedByJob ? .deliberate : .byDeath
             if self.hasReadAll {
                 self.endInput()
-            } else if isClosedByJob, self.drainSocket != nil {
+            } else if isClosedByJob, !self.mayLackOutput, self.drainSocket != nil {
                 self.forward(.responseComplete)
             }
         }
@@ -433,7 +451,7 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
 
     private func endInput() {
         guard self.closure != .awaitingJudge, !self.isClosed else { return }
-        guard self.closure == .deliberate else { return self.reset() }
+        guard self.closure == .deliberate, !self.mayLackOutput else { return self.reset() }
         self.hasSentEnd = true
         self.forward(.endOfStream)
         if self.hasRunEnded { self.reset() } else { self.closeOutputIfDrained() }
@@ -447,6 +465,10 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
         if let socket = self.drainSocket, self.isOpen, self.peer != nil {
             // Closing the channel did not send EOF, because the duplicate descriptor is still open.
             if hasWrittenAll { shutdown(socket, CInt(SHUT_WR)) }
+            // The client may read only after it has written all of its request.
+            if self.isJob, self.bufferedBytes > 0 {
+                self.peer?.handle(.grantCredit(self.bufferedBytes))
+            }
             self.didSeeClosure()
             return self.resumeReading()
         }
@@ -460,6 +482,7 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
     }
 
     func read(context: ChannelHandlerContext) {
+        guard !self.isFlushingToJob else { return context.read() }
         self.wantsToRead = true
         self.resumeReading()
     }

@@ -14,7 +14,7 @@ extension EndToEndTests {
             let jobUser = TestAccount.jobs.name
             try cluster.expectCommand(
                 """
-                set -e
+                set -e; export USER=admin
                 mkdir projects && fossil init -A admin empty.fossil
                 for name in $(seq -f t%g \(Self.tenantCount)); do
                     cp empty.fossil projects/$name.fossil

@@ -9,7 +9,7 @@ internal import NIOCore
 package final class KeyAdmission {
     let listeners: JobPortListeners
     let policy: any KeyAccessPolicy
-    /// The number of connections that each user has.
+    /// The number of descriptors that the connections of each user may take.
     private var counts: [UInt32?: Int] = [:]
 
     package init(_ listeners: JobPortListeners, _ policy: any KeyAccessPolicy) {
@@ -19,9 +19,9 @@ package final class KeyAdmission {
 
     /// Listens on a socket that every user may connect to, because each key has its own rules.
     ///
-    /// `encode` gives the bytes for a client whose user has too many connections.
+    /// Each connection takes up to `descriptors`. `encode` gives the bytes for a client whose user has too many connections.
     func listen(
-        at path: String, encode: @escaping (ClientRefusal) -> [UInt8],
+        at path: String, descriptors: Int, encode: @escaping (ClientRefusal) -> [UInt8],
         _ serve: @escaping (any Channel, _ socket: CInt) throws -> Void
     ) throws {
         self.listeners.listen(at: try SocketAddress(unixDomainSocketPath: path)) { channel in
@@ -31,15 +31,17 @@ package final class KeyAdmission {
             let user = self.policy.user(of: socket)
             // One user gets half of the clients' descriptors, and so cannot shut the others out.
             let limit = self.listeners.proxy.budget.descriptorQuarter
-            guard self.counts[user, default: 0] < limit else {
+            guard self.counts[user, default: 0] + descriptors <= limit else {
                 // The channel is not active yet, so it would drop the reply.
-                let reply = encode(self.policy.explain(.tooManyConnections(limit)))
+                let reply = encode(self.policy.explain(.tooManyConnections(limit / descriptors)))
                 send(socket, reply, reply.count, CInt(MSG_NOSIGNAL | MSG_DONTWAIT))
                 throw ChannelError.ioOnClosedChannel
             }
-            self.counts[user, default: 0] += 1
+            self.counts[user, default: 0] += descriptors
             channel.closeFuture.assumeIsolated().whenComplete { _ in
-                self.counts[user] = self.counts[user].flatMap { $0 > 1 ? $0 - 1 : nil }
+                self.counts[user] = self.counts[user].flatMap {
+                    $0 > descriptors ? $0 - descriptors : nil
+                }
             }
             try serve(channel, socket)
         }.whenSuccess { _ in chmod(path, 0o666) }

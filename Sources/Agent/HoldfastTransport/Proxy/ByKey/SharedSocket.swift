@@ -8,7 +8,7 @@ extension KeyAdmission {
 
     /// Listens on the socket that all jobs share, whose protocol `JobSocketDirectory` describes.
     package func listenOnSharedSocket(at path: String) throws {
-        try self.listen(at: path, encode: \.line) { channel, socket in
+        try self.listen(at: path, descriptors: 1, encode: \.line) { channel, socket in
             let client = ProxySocketEndpoint(budget: self.listeners.proxy.budget)
             try client.attach(to: channel, isUnixClient: true)
             client.onVerdict = { [weak input = client.unreadByte] refusal, _ in

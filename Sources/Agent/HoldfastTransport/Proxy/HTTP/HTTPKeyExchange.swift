@@ -5,10 +5,9 @@ internal import NIOPosix
 
 /// One request to a key's process and its response, on a stream of their own (C44).
 ///
-/// A socket pair leads to the stream. This handler precedes NIO's decoder on it, so that a tunnel can bypass that.
+/// A socket pair leads to the stream. This handler precedes NIO's encoder on it, so that a tunnel can bypass that.
 final class HTTPKeyExchange: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
-    typealias InboundOut = ByteBuffer
     typealias OutboundIn = IOData
 
     private enum Response {
@@ -22,6 +21,7 @@ final class HTTPKeyExchange: ChannelDuplexHandler {
     private var request: HTTPRequestHead
     private let router: HTTPKeyRouter
     private let stream: ProxySocketEndpoint
+    private let heads = HeadBytesHandler(expecting: .lenientHead)
     private let offersUpgrade: Bool
     /// Whether the web server's connection carries another request after this one.
     private var isKeptAlive: Bool
@@ -30,6 +30,8 @@ final class HTTPKeyExchange: ChannelDuplexHandler {
     private var isRequestComplete = false
     private var response = Response.awaited
     private var wantsToRead = false
+    /// Whether NIO is writing. It reads then only after an error, just before it closes the channel.
+    private var isFlushing = false
 
     /// Whether the next part of the request can be sent.
     var acceptsRequest: Bool { self.isConnected && !self.isRequestComplete }
@@ -74,7 +76,8 @@ final class HTTPKeyExchange: ChannelDuplexHandler {
         // A web server can take an interim response for the final one, and the final one for that of its next request.
         let decoder = HTTPResponseDecoder(informationalResponseStrategy: .drop)
         try channel.pipeline.syncOperations.addHandlers(
-            self, HTTPRequestEncoder(configuration: configuration), ByteToMessageHandler(decoder),
+            self, self.heads, HTTPRequestEncoder(configuration: configuration),
+            ByteToMessageHandler(decoder),
             ResponseReader(self))
     }
 
@@ -93,7 +96,7 @@ final class HTTPKeyExchange: ChannelDuplexHandler {
         self.request.headers.add(
             name: "Connection", value: self.offersUpgrade ? "Upgrade" : "close")
         self.isConnected = true
-        self.send(.head(self.request))
+        self.heads.writeHead { self.send(.head(self.request)) }
         self.router.advance()
     }
 
@@ -112,7 +115,9 @@ final class HTTPKeyExchange: ChannelDuplexHandler {
 
     /// Sends what has been written, and returns whether the stream has room for more.
     func flush() -> Bool {
+        self.isFlushing = true
         self.context?.flush()
+        self.isFlushing = false
         return self.context?.channel.isWritable == true
     }
 
@@ -129,6 +134,7 @@ final class HTTPKeyExchange: ChannelDuplexHandler {
     // MARK: Response
 
     func read(context: ChannelHandlerContext) {
+        guard !self.isFlushing else { return context.read() }
         self.wantsToRead = true
         self.resumeReading()
     }
@@ -140,25 +146,10 @@ final class HTTPKeyExchange: ChannelDuplexHandler {
         self.context?.read()
     }
 
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        var bytes = Self.unwrapInboundIn(data)
-        // The decoder gets single lines, so that it keeps no byte that belongs to a tunnel.
-        while self.offersUpgrade, case .awaited = self.response,
-            let end = bytes.readableBytesView.firstIndex(of: 0x0A),
-            let line = bytes.readSlice(length: end + 1 - bytes.readerIndex)
-        {
-            context.fireChannelRead(Self.wrapInboundOut(line))
-        }
-        switch self.response {
-        case .awaited, .streaming: context.fireChannelRead(Self.wrapInboundOut(bytes))
-        case .tunnel: self.router.channel.write(bytes, promise: nil)
-        case .ended: break
-        }
-    }
-
     func channelReadComplete(context: ChannelHandlerContext) { self.router.channel.flush() }
 
     fileprivate func receive(_ part: HTTPClientResponsePart) {
+        self.heads.input = .other
         switch (self.response, part) {
         case (.awaited, .head(let head)) where head.status == .switchingProtocols:
             self.switchProtocols(head)
@@ -199,6 +190,7 @@ final class HTTPKeyExchange: ChannelDuplexHandler {
     private func switchProtocols(_ head: HTTPResponseHead) {
         guard self.offersUpgrade, self.isRequestComplete else { return self.fail() }
         self.response = .tunnel
+        self.heads.bypass = { [router] in router.channel.write($0, promise: nil) }
         self.router.write(.head(head))
         self.router.startTunnel(self)
     }
@@ -221,6 +213,7 @@ final class HTTPKeyExchange: ChannelDuplexHandler {
     /// Closes the stream, of which nothing more is passed on.
     func end() {
         self.response = .ended
+        self.heads.bypass = { _ in }
         if !self.stream.isOpen { self.stream.reset() }
         self.context?.close(promise: nil)
     }

@@ -5,7 +5,8 @@ internal import NIOHTTP1
 extension KeyAdmission {
     /// Listens on the socket to which a web server passes the requests for keys (C44).
     package func listenForHTTP(at path: String) throws {
-        try self.listen(at: path, encode: HTTPRefusal.bytes) { channel, socket in
+        // A request also has a socket pair, and the socket to its job may be on this host.
+        try self.listen(at: path, descriptors: 4, encode: HTTPRefusal.bytes) { channel, socket in
             try HTTPKeyRouter(on: channel, socket, self).install()
         }
     }
@@ -33,6 +34,7 @@ final class HTTPKeyRouter: ChannelDuplexHandler {
     let socket: CInt
     let admission: KeyAdmission
     private let input: UnreadByteHandler
+    private let heads = HeadBytesHandler(expecting: .head)
     private let encoder: HTTPResponseEncoder
     private let decoder = ByteToMessageHandler(
         HTTPRequestDecoder(leftOverBytesStrategy: .forwardBytes))
@@ -41,6 +43,8 @@ final class HTTPKeyRouter: ChannelDuplexHandler {
     /// The parts of requests that have been parsed, but cannot be passed on yet.
     private var pending = CircularBuffer<HTTPServerRequestPart>()
     private var wantsToRead = false
+    /// Whether the latest request may be followed by the bytes of a tunnel.
+    private var hasUpgrade = false
     private var greetingTimer: Scheduled<Void>?
 
     fileprivate init(on channel: any Channel, _ socket: CInt, _ admission: KeyAdmission) throws {
@@ -54,7 +58,8 @@ final class HTTPKeyRouter: ChannelDuplexHandler {
     }
 
     fileprivate func install() throws {
-        try self.channel.pipeline.syncOperations.addHandlers(self.encoder, self.decoder, self)
+        try self.channel.pipeline.syncOperations.addHandlers(
+            self.heads, self.encoder, self.decoder, self)
         self.greetingTimer = self.channel.eventLoop.assumeIsolated()
             .scheduleTask(in: KeyAdmission.greetingTimeout, self.abort)
     }
@@ -63,7 +68,14 @@ final class HTTPKeyRouter: ChannelDuplexHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         if case .tunnel(let exchange) = self.phase { return exchange.send(raw: data) }
-        self.pending.append(Self.unwrapInboundIn(data))
+        let part = Self.unwrapInboundIn(data)
+        if case .head(let head) = part { self.hasUpgrade = head.headers.contains(name: "Upgrade") }
+        if case .end = part, !self.hasUpgrade {
+            self.heads.input = .head
+        } else {
+            self.heads.input = .other
+        }
+        self.pending.append(part)
     }
 
     func channelReadComplete(context: ChannelHandlerContext) { self.advance() }
@@ -104,9 +116,11 @@ final class HTTPKeyRouter: ChannelDuplexHandler {
         let policy = self.admission.policy
         let values = head.headers[Self.keyField]
         guard values.count == 1 else { return self.refuse(head, policy.explain(.missingKeyField)) }
-        // The decoder keeps the blanks that follow a value, and repairs bytes that are not UTF-8.
-        let text = String(values[0].reversed().drop { $0 == " " || $0 == "\t" }.reversed())
-        guard !text.unicodeScalars.contains("\u{FFFD}"), let key = try? Key(text) else {
+        // The decoder keeps the blanks that follow a value.
+        let bytes = HeadBytesHandler.original(of: values[0]).reversed().drop { $0 == 32 || $0 == 9 }
+        guard
+            let key = String(validating: bytes.reversed(), as: UTF8.self).flatMap({ try? Key($0) })
+        else {
             return self.refuse(head, policy.explain(.invalidKey))
         }
         guard policy.rights(of: self.socket, to: key) == .connect else {
@@ -142,7 +156,8 @@ final class HTTPKeyRouter: ChannelDuplexHandler {
     // MARK: Responses
 
     func write(_ part: HTTPServerResponsePart) {
-        self.context?.write(Self.wrapOutboundOut(part), promise: nil)
+        func write() { self.context?.write(Self.wrapOutboundOut(part), promise: nil) }
+        if case .head = part { self.heads.writeHead(write) } else { write() }
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
