@@ -41,6 +41,7 @@ extension EndToEndTests {
                         #expect(now.pid == run.pid && now.token == run.token, "\(step)")
                     }
                     try Self.checkWrites(step, cluster)
+                    try Self.checkConnections(step, cluster)
                     try load.waitForProgress(after: step)
                 }
                 try check("start")
@@ -85,6 +86,21 @@ extension EndToEndTests {
             }
         }
 
+        /// Starts a key from each host, and reaches it and a job's socket from every host.
+        private static func checkConnections(_ step: String, _ cluster: Cluster) throws {
+            for starter in cluster.hosts {
+                let key = "echo@\(step).\(starter.name)"
+                for host in [starter] + cluster.hosts {
+                    try cluster.expectCommand(
+                        "echo hello | \(Release.link(of: host))/holdfast connect \(key)", at: host,
+                        prints: "\(key) hello")
+                }
+                try cluster.retryUntilSuccess(
+                    "echo hello | socat -t5 - UNIX:\(starter.socket.dropLast(5)).d/echo.sock | grep hello"
+                )
+            }
+        }
+
         private static func replaceGuard(of host: TestHost) throws {
             let process = try #require(host.guardProcess)
             let offset = TestFile.size(host.guardLog)
@@ -121,11 +137,18 @@ extension EndToEndTests.UpgradeTests {
             try cluster.expectCommand(
                 """
                 mkdir -m 777 load && cd load
+                echo 'read line; echo $HOLDFAST_KEY $line' > echo
                 \(Release.link(of: cluster.hosts[0]))/holdfast apply - <<END
                 version: 1
                 jobs:
                   web: {command: \(service)}
                   tick: {shell: printenv HOLDFAST_TICK >>$PWD/ticks, schedule: {every: 1s}}
+                  echo: {shell: 'exec socat UNIX-LISTEN:echo.sock,fork,unlink-early,mode=666 "EXEC:sh echo"', directory: $PWD, socket: {path: echo.sock}}
+                  echo@:
+                    shell: exec socat -t5 TCP-LISTEN:\\$PORT,bind=127.0.0.1,fork "EXEC:sh echo"
+                    directory: $PWD
+                    max_instances: 50
+                    port: {idle_timeout: 5s}
                 queues:
                   work: {directory: $PWD, concurrency: 4}
                 END
