@@ -7,7 +7,7 @@ import Testing
 
 @Suite("Key router")
 struct KeyRouterTests {
-    @Test("C39: After a restart, a run keeps its port while its record is unknown")
+    @Test("C39: After a restart, a run keeps its port while its record is unknown, until it exits")
     func unknownRecordKeepsPort() throws {
         let now = EventTime(
             clocks: ClockReading(boot: 0, monotonic: 0, raw: 0), wall: WallTime(milliseconds: 0))
@@ -23,6 +23,7 @@ struct KeyRouterTests {
             router.receive(event)
             #expect(!router.reconcile(cache, at: now).contains(.releasePorts(key, 7)))
         }
-        #expect(router.ports.isHeld(by: key, 7))
+        router.receive(.runExited(key, 7))
+        #expect(router.reconcile(cache, at: now).contains(.releasePorts(key, 7)))
     }
 }

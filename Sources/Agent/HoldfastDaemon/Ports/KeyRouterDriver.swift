@@ -123,9 +123,9 @@ final class KeyRouterDriver {
 
     /// Tells the proxy how a run has ended, which decides how its connections end (C43).
     func runDidExit(_ run: RunID, _ exit: RunExit) {
-        guard let key = try? Key(run.key), self.router.ports.isHeld(by: key, run.token) else {
-            return
-        }
+        guard let key = try? Key(run.key) else { return }
+        self.receive(.runExited(key, run.token))
+        guard self.router.ports.isHeld(by: key, run.token) else { return }
         var isClean = false
         if exit.cause == .natural, case .exited(let code) = exit.status {
             isClean = (self.node.cache.keys[key]?.record.job?.spec.successCodes ?? [0]).contains(

@@ -20,6 +20,7 @@ package struct KeyRouter: Sendable {
         case answer(UInt64, KeyAnswer, from: HostName)
         /// The guard has connected, and has these runs.
         case guardHasRuns([Key: Token])
+        case runExited(Key, Token)
         case hostDisconnected
         /// The proxy has started, and has no routes yet.
         case proxyStarted
@@ -78,8 +79,6 @@ package struct KeyRouter: Sendable {
     private var changed: Set<Key> = []
     private var lostHosts: [HostName] = []
     private var guardRuns: [Key: Token]?
-    /// The keys of the guard's runs whose records this agent has yet to learn. Their runs keep their ports.
-    private var unlearned: Set<Key> = []
     /// The facts about this host on which all routes depend.
     private var role: (session: SessionID?, isVoter: Bool) = (nil, false)
     /// The monotonic time at which `reconcile` must be called.
@@ -124,6 +123,11 @@ package struct KeyRouter: Sendable {
             self.inquiries[id] = nil
             self.answers.append((inquiry, id, answer))
         case .guardHasRuns(let runs): self.guardRuns = runs
+        case .runExited(let key, let token):
+            if self.guardRuns?[key] == token { self.guardRuns?[key] = nil }
+            guard self.ports.isHeld(by: key, token) else { return }
+            self.ports.runDidExit(key, token)
+            self.changed.insert(key)
         case .proxyStarted: self.changed.formUnion(self.ports.keys)
         case .hostDisconnected: guard !self.inquiries.isEmpty else { return }
         }
@@ -135,7 +139,6 @@ package struct KeyRouter: Sendable {
         switch update {
         case .key(let key, _, _):
             guard self.used.contains(key) || self.ports.isHeld(by: key) else { return false }
-            self.unlearned.remove(key)
             self.changed.insert(key)
         case .session(let host, let before?, let now)
         where before.isOpen && now.record.proves(closed: before.epoch):
@@ -161,11 +164,13 @@ package struct KeyRouter: Sendable {
         let role = (cache.health.openSession, cache.isVoter)
         if role != exchange(&self.role, with: role) { self.changeAll() }
         let guardRuns = self.guardRuns.take()
-        for (key, token) in guardRuns ?? [:] {
-            let record = cache.keys[key]?.record
-            guard record?.job?.spec.port != nil || record?.token != token else { continue }
-            self.ports.hold(for: key, token)
-            if record == nil { self.unlearned.insert(key) } else { self.changed.insert(key) }
+        if let guardRuns {
+            self.ports.adopt(
+                guardRuns.filter {
+                    let record = cache.keys[$0]?.record
+                    return record?.job?.spec.port != nil || record?.token != $1
+                })
+            self.changeAll()
         }
         self.giveUpOnSilentVoters(cache, at: now)
         let verdicts = exchange(&self.answers, with: []).flatMap {
@@ -238,7 +243,6 @@ package struct KeyRouter: Sendable {
                 route.localRun = nil
             }
             routes.append(.setRoute(key, route))
-            guard !self.unlearned.contains(key) else { continue }
             releases += self.ports.releaseEndedRuns(of: key, cache).map { .releasePorts(key, $0) }
         }
         return routes + releases

@@ -13,6 +13,8 @@ package struct RunPorts: Sendable {
     private var randomness: SeededRandom
     /// The runs that have their ports or their socket, and to which a route may therefore lead.
     private var runs: [Key: Set<Token>] = [:]
+    /// The guard's runs from an earlier agent, of which this one has yet to learn the record or the exit.
+    private var unconfirmed: [Key: Token] = [:]
 
     init(range: ClosedRange<UInt16>, randomness: SeededRandom) {
         self.range = range
@@ -26,7 +28,17 @@ package struct RunPorts: Sendable {
         self.runs[key]?.contains(token) == true
     }
 
-    mutating func hold(for key: Key, _ token: Token) { self.runs[key, default: []].insert(token) }
+    /// Takes over the runs of a guard that has just connected.
+    mutating func adopt(_ guardRuns: [Key: Token]) {
+        self.unconfirmed = self.unconfirmed.filter { guardRuns[$0] == $1 }
+        for (key, token) in guardRuns where self.runs[key, default: []].insert(token).inserted {
+            self.unconfirmed[key] = token
+        }
+    }
+
+    mutating func runDidExit(_ key: Key, _ token: Token) {
+        if self.unconfirmed[key] == token { self.unconfirmed[key] = nil }
+    }
 
     /// Returns the number on which a new run must listen for each of `ports`, or `nil` if none is free.
     ///
@@ -36,7 +48,7 @@ package struct RunPorts: Sendable {
         _ ports: [JobPort.TCP], to key: Key, _ token: Token, declared: [JobPort.TCP],
         reserve: (UInt16) -> Bool
     ) -> [UInt16]? {
-        self.hold(for: key, token)
+        self.runs[key, default: []].insert(token)
         let taken = Set((ports + declared).flatMap { [$0.listen, $0.target ?? 0] })
         var numbers: [UInt16] = []
         for port in ports {
@@ -60,11 +72,12 @@ package struct RunPorts: Sendable {
     /// Forgets the runs of a key that have ended according to its record, and returns their tokens.
     mutating func releaseEndedRuns(of key: Key, _ cache: ClusterCache) -> [Token] {
         guard let held = self.runs[key] else { return [] }
-        // A non-voter evicts a record once it no longer holds the key.
-        let latest = cache.keys[key]?.record.token ?? .max
-        let isHeldHere = cache.keys[key]?.record.holder?.session.host == cache.host
-        // mutant c39PortOutlastsRun: held.filter { $0 <= latest }
-        let ended = held.filter { $0 < latest || $0 == latest && !isHeldHere }
+        // A non-voter evicts a record once it no longer holds the key, and a deleted one has no token.
+        let record = cache.keys[key]?.record ?? KeyRecord()
+        if record.token >= self.unconfirmed[key] ?? .max { self.unconfirmed[key] = nil }
+        let current = record.holder?.session.host == cache.host ? record.token : nil
+        // mutant c39PortOutlastsRun: held
+        let ended = held.filter { $0 != current && $0 != self.unconfirmed[key] }
         self.runs[key] = ended == held ? nil : held.subtracting(ended)
         self.runs.shrink()
         return ended.sorted()

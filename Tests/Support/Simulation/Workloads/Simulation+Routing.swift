@@ -53,7 +53,11 @@ extension Simulation {
 
     /// Passes a report of the guard to the router, before the node has it.
     mutating func notifyRouter(of report: GuardReport, on host: Int) {
-        guard self.settings.hasStoredTemplate, case .hello(let hello) = report else { return }
+        guard self.settings.hasStoredTemplate else { return }
+        if case .exited(let run, _) = report, let key = try? Key(run.key) {
+            self.route(.runExited(key, run.token), on: host)
+        }
+        guard case .hello(let hello) = report else { return }
         let runs = hello.runs.compactMap { run in
             (try? Key(run.name.key)).map { ($0, run.name.token) }
         }
