@@ -73,7 +73,9 @@ package final class UnreadByte {
         return bytes
     }
 
-    /// Takes the held byte, so that a close is an ordinary end. `read` would hold another one.
+    /// Takes the held byte, so that a close is an ordinary end.
+    ///
+    /// `read` would hold another one.
     package func release() {
         guard self.isHeld, self.channel.isActive else { return }
         self.isHeld = false

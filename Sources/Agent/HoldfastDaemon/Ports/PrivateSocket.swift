@@ -65,7 +65,9 @@ struct PrivateSocket: Hashable {
 }
 
 extension PrivateSocket {
-    /// Names the socket of a run. The name is a hash, because users without a role choose the keys.
+    /// Names the socket of a run.
+    ///
+    /// The name is a hash, because users without a role choose the keys.
     init(of key: Key, _ token: Token, in parent: String) {
         let hash = Digest.sha256(of: Array("\(token) \(key)".utf8)).prefix(12)
         let name = hash.map { String(Int($0) + 256, radix: 16).dropFirst() }.joined()

@@ -7,7 +7,9 @@ internal import NIOCore
 final class ClosureJudge {
     /// How long the guard may take to report the exit of a run whose main process is gone.
     private static let exitTimeout = TimeAmount.seconds(30)
-    /// How long a wrapper may take to follow its server. A run that continues has survived that process.
+    /// How long a wrapper may take to follow its server.
+    ///
+    /// A run that continues has survived that process.
     private static let wrapperTimeout = TimeAmount.seconds(1)
 
     /// The process that listens, if the main process may be only its wrapper.

@@ -55,7 +55,9 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
     var onClose: (() -> Void)?
     /// Returns whether data read from this socket may still be forwarded.
     var mayForward: () -> Bool = { true }
-    /// The judge of a job's end of file. Without one, every end of file is forwarded.
+    /// The judge of a job's end of file.
+    ///
+    /// Without one, every end of file is forwarded.
     var judge: ClosureJudge?
     /// The reader of a Unix client, which replaces NIO's reads until the answer is complete.
     private(set) var unreadByte: UnreadByte?
@@ -93,10 +95,14 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
     private var pendingWrites = 0
     /// Whether the socket had an error, in which case EOF does not mean that the input is complete.
     private var hasFailed = false
-    /// Whether the job has closed its socket without reading all input. What it has written is still readable.
+    /// Whether the job has closed its socket without reading all input.
+    ///
+    /// What it has written is still readable.
     private var wasReset = false
     private var isFlushDue = false
-    /// Whether NIO is writing to a job. It reads then only after an error, just before it closes the channel.
+    /// Whether NIO is writing to a job.
+    ///
+    /// It reads then only after an error, just before it closes the channel.
     private var isFlushingToJob = false
     private var wantsToRead = true
     private var hasSentEnd = false

@@ -104,7 +104,9 @@ struct ListenerOwnershipCheck {
             "a process outside this job listens on \(path); stop it, or choose another path")
     }
 
-    /// Lets the proxy write to a private socket, whatever the job's umask is. Its directory keeps all others out.
+    /// Lets the proxy write to a private socket, whatever the job's umask is.
+    ///
+    /// Its directory keeps all others out.
     ///
     /// The runner has the job's user by now, so no path gives the plan a further right.
     static func admitProxy(_ plan: RunnerPlan) {

@@ -25,7 +25,9 @@ extension KeyAdmission {
         }
     }
 
-    /// Reads the line with the key, after which the client waits for the reply. An invalid line is empty.
+    /// Reads the line with the key, after which the client waits for the reply.
+    ///
+    /// An invalid line is empty.
     private func readLine(
         from client: ProxySocketEndpoint, on loop: any EventLoop,
         _ completion: @escaping (String) -> Void

@@ -30,7 +30,9 @@ final class HTTPKeyExchange: ChannelDuplexHandler {
     private var isRequestComplete = false
     private var response = Response.awaited
     private var wantsToRead = false
-    /// Whether NIO is writing. It reads then only after an error, just before it closes the channel.
+    /// Whether NIO is writing.
+    ///
+    /// It reads then only after an error, just before it closes the channel.
     private var isFlushing = false
 
     /// Whether the next part of the request can be sent.

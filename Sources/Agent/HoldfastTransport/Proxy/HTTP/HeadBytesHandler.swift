@@ -19,7 +19,9 @@ final class HeadBytesHandler: ChannelDuplexHandler {
 
     private static let firstEscape: UInt32 = 0xF700
 
-    /// What the next bytes are. The receiver of the decoder's output must keep it current.
+    /// What the next bytes are.
+    ///
+    /// The receiver of the decoder's output must keep it current.
     var input: Input
     /// Takes the input instead of the decoder, once the connection is a tunnel.
     var bypass: ((ByteBuffer) -> Void)?
@@ -80,7 +82,9 @@ final class HeadBytesHandler: ChannelDuplexHandler {
 extension ByteBuffer {
     fileprivate var isASCII: Bool { self.withUnsafeReadableBytes { $0.allSatisfy { $0 < 0x80 } } }
 
-    /// Reads through the next line feed, or else all. Returns `nil` if the buffer is empty.
+    /// Reads through the next line feed, or else all.
+    ///
+    /// Returns `nil` if the buffer is empty.
     fileprivate mutating func readLine() -> ByteBuffer? {
         guard self.readableBytes > 0 else { return nil }
         let end = self.readableBytesView.firstIndex(of: 0x0A).map { $0 + 1 } ?? self.writerIndex
