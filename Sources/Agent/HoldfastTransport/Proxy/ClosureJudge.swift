@@ -15,14 +15,15 @@ final class ClosureJudge {
     /// The process that listens, if the main process may be only its wrapper.
     var serverProcessID: Int32?
     /// Returns whether no stop has begun, if that would kill a worker while the main process lives.
-    var isSpared: (() -> Bool)?
+    private let isSpared: (() -> Bool)?
     private var mainProcessID: Int32?
     /// Whether the run has exited by itself and with success, or `nil` while it is running.
     private(set) var hasExitedCleanly: Bool?
     private let proxy: PortProxy
     private var pending: (timer: Scheduled<Void>, completion: (Bool) -> Void)?
 
-    init(mainProcessID: Int32?, _ proxy: PortProxy) {
+    init(mainProcessID: Int32?, _ proxy: PortProxy, isSpared: (() -> Bool)?) {
+        self.isSpared = isSpared
         self.mainProcessID = mainProcessID
         self.proxy = proxy
     }

@@ -243,12 +243,11 @@ package final class PortProxy {
         endpoint.isJob = true
         endpoint.losesOutputOnReset = target.pathname == nil
         (endpoint.peer, client.peer) = (client, endpoint)
+        let isServing = { job.route.token == token && job.route.host == self.host }
         let judge = ClosureJudge(
-            mainProcessID: job.route.areProcessesVisible ? job.route.processID : nil, self)
+            mainProcessID: job.route.areProcessesVisible ? job.route.processID : nil, self,
+            isSpared: job.route.stopsAllProcesses ? isServing : nil)
         judge.serverProcessID = job.route.serverProcessID
-        if job.route.stopsAllProcesses {
-            judge.isSpared = { job.route.token == token && job.route.host == self.host }
-        }
         endpoint.judge = judge
         // A run that has exited can add nothing to its answer.
         endpoint.mayForward = { judge.hasExitedCleanly != nil || .now() < self.leaseDeadline }

@@ -29,6 +29,8 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
     private static let openingWindow = 64 * 1024
     /// The maximum number of unsent bytes in the kernel buffer of a TCP socket.
     private static let maxKernelUnsentBytes = 256 * 1024
+    /// How long a TCP client may keep its side open after a whole answer from a run that is over.
+    private static let lingerTime = TimeAmount.seconds(30)
 
     var peer: (any ProxyStreamEndpoint)?
     /// Called with whether the job accepted the connection.
@@ -275,6 +277,15 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
         guard !self.isCut else { return self.resetOnceDelivered() }
         guard self.hasReceivedEnd else { return }
         context.channel.setResetOnClose(false)
+        // TCP answers input after a close with a reset, which drops what the client has not received.
+        if isDone, !self.hasSentEnd, !self.isJob, context.localAddress?.port != nil {
+            let timer = context.eventLoop.scheduleTask(in: Self.lingerTime) {
+                [channel = context.channel] in
+                channel.close(promise: nil)
+            }
+            context.channel.closeFuture.whenComplete { _ in timer.cancel() }
+            return context.close(mode: .output, promise: nil)
+        }
         if isDone { self.unreadByte?.discardInput() } else { self.unreadByte?.release() }
         let wasHolding = exchange(&self.isHoldingByte, with: false)
         context.close(mode: isDone ? .all : .output, promise: nil)

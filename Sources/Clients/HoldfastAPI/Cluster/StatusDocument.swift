@@ -252,7 +252,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
     /// The problems, most urgent first, and then the warnings, each with its code.
     ///
     /// It is absent if there are none.
-    package private(set) var findings: [FindingDocument]?
+    package var findings: [FindingDocument]?
     /// The findings that need an operator.
     package var problems: [FindingDocument] = []
     /// The texts of the other findings.

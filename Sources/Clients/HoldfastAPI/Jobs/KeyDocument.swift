@@ -439,7 +439,10 @@ extension KeyDocument {
 
     /// Throws if the agent cannot read the key's record.
     package func requireReadable(_ summary: @autoclosure () -> String) throws(APIFailure) {
-        guard self.phase == .unknown, self.desiredState == .unknown else { return }
+        // A later agent may use new states for a record that it can read, but then knows its revision.
+        guard self.phase == .unknown, self.desiredState == .unknown, self.revision == nil else {
+            return
+        }
         throw .unreadable(summary(), record: "the record of '\(self.key)'")
     }
 

@@ -151,7 +151,7 @@ final class HTTPKeyExchange: ChannelDuplexHandler {
     func channelReadComplete(context: ChannelHandlerContext) { self.router.channel.flush() }
 
     fileprivate func receive(_ part: HTTPClientResponsePart) {
-        self.heads.input = .other
+        if case .awaited = self.response { self.heads.input = .other }
         switch (self.response, part) {
         case (.awaited, .head(let head)) where head.status == .switchingProtocols:
             self.switchProtocols(head)
@@ -192,7 +192,7 @@ final class HTTPKeyExchange: ChannelDuplexHandler {
     private func switchProtocols(_ head: HTTPResponseHead) {
         guard self.offersUpgrade, self.isRequestComplete else { return self.fail() }
         self.response = .tunnel
-        self.heads.bypass = { [router] in router.channel.write($0, promise: nil) }
+        self.heads.input = .tunnel(self.router.channel)
         self.router.write(.head(head))
         self.router.startTunnel(self)
     }
@@ -215,7 +215,7 @@ final class HTTPKeyExchange: ChannelDuplexHandler {
     /// Closes the stream, of which nothing more is passed on.
     func end() {
         self.response = .ended
-        self.heads.bypass = { _ in }
+        self.heads.input = .unwanted
         if !self.stream.isOpen { self.stream.reset() }
         self.context?.close(promise: nil)
     }

@@ -15,6 +15,9 @@ final class HeadBytesHandler: ChannelDuplexHandler {
         /// A head whose lines may end without a carriage return, as those of a script do.
         case lenientHead
         case other
+        /// The bytes of a tunnel, which go to this channel instead of the decoder.
+        case tunnel(any Channel)
+        case unwanted
     }
 
     private static let firstEscape: UInt32 = 0xF700
@@ -23,8 +26,6 @@ final class HeadBytesHandler: ChannelDuplexHandler {
     ///
     /// The receiver of the decoder's output must keep it current.
     var input: Input
-    /// Takes the input instead of the decoder, once the connection is a tunnel.
-    var bypass: ((ByteBuffer) -> Void)?
     private var isWritingHead = false
     private var lastByte: UInt8?
 
@@ -55,18 +56,23 @@ final class HeadBytesHandler: ChannelDuplexHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var bytes = Self.unwrapInboundIn(data)
-        while self.input != .other, let line = bytes.readLine() {
-            context.fireChannelRead(Self.wrapInboundOut(self.escape(line)))
+        while bytes.readableBytes > 0 {
+            switch self.input {
+            case .head, .lenientHead:
+                context.fireChannelRead(Self.wrapInboundOut(self.escape(bytes.readLine())))
+            case .other: return context.fireChannelRead(Self.wrapInboundOut(bytes))
+            case .tunnel(let channel): return channel.write(bytes, promise: nil)
+            case .unwanted: return
+            }
         }
-        guard bytes.readableBytes > 0 else { return }
-        if let bypass { bypass(bytes) } else { context.fireChannelRead(Self.wrapInboundOut(bytes)) }
     }
 
     private func escape(_ line: ByteBuffer) -> ByteBuffer {
         let view = line.readableBytesView
-        let lacksReturn =
-            self.input == .lenientHead && view.last == 0x0A
-            && view.dropLast().last ?? self.lastByte != 0x0D
+        var lacksReturn = false
+        if case .lenientHead = self.input, view.last == 0x0A {
+            lacksReturn = view.dropLast().last ?? self.lastByte != 0x0D
+        }
         self.lastByte = view.last
         guard lacksReturn || !line.isASCII else { return line }
         var escaped = ByteBuffer()
@@ -83,11 +89,8 @@ extension ByteBuffer {
     fileprivate var isASCII: Bool { self.withUnsafeReadableBytes { $0.allSatisfy { $0 < 0x80 } } }
 
     /// Reads through the next line feed, or else all.
-    ///
-    /// Returns `nil` if the buffer is empty.
-    fileprivate mutating func readLine() -> ByteBuffer? {
-        guard self.readableBytes > 0 else { return nil }
+    fileprivate mutating func readLine() -> ByteBuffer {
         let end = self.readableBytesView.firstIndex(of: 0x0A).map { $0 + 1 } ?? self.writerIndex
-        return self.readSlice(length: end - self.readerIndex)
+        return self.readSlice(length: end - self.readerIndex) ?? ByteBuffer()
     }
 }
