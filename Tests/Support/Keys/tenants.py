@@ -34,7 +34,7 @@ def browse(seed):
             assert body == f"{name}\n".encode() * 100_000, (name, len(body), body[:200])
             os.write(1, f"served {name}\n".encode())
         else:
-            assert response.status in (502, 503, 504), (name, response.status, body[:200])
+            assert response.status in (502, 503, 504), (name, response.status, body[:4000])
             time.sleep(0.1)
     return outcomes
 
