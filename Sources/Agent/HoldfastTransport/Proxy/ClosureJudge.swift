@@ -64,7 +64,7 @@ final class ClosureJudge {
     }
 }
 
-/// What the proxy can learn about the processes of this host's runs.
+/// The source of the proxy's facts about the processes of this host's runs.
 package protocol RunProcessInspector {
     /// Returns the process that listens at the other end of a Unix socket, or `nil` unless it belongs to the run.
     func listener(of socket: CInt, inRun mainProcessID: Int32) -> Int32?

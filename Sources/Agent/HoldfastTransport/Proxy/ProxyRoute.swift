@@ -39,7 +39,7 @@ extension PortProxy {
         package init(token: Token) { self.token = token }
     }
 
-    /// What the proxy tells the source of its routes.
+    /// A report from the proxy to the source of its routes.
     package enum Event: Sendable {
         /// Clients need a route, or another than the one that has just refused them.
         case clientsWait(Key, mayStart: Bool)

@@ -13,7 +13,7 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    /// What is known about the remote end's close of the socket.
+    /// The proxy's knowledge of the remote end's close of the socket.
     private enum Closure {
         case notSeen
         case awaitingJudge
@@ -99,7 +99,7 @@ final class ProxySocketEndpoint: ChannelDuplexHandler, ProxyStreamEndpoint {
     private var hasFailed = false
     /// Whether the job has closed its socket without reading all input.
     ///
-    /// What it has written is still readable.
+    /// Its output is still readable.
     private var wasReset = false
     private var isFlushDue = false
     /// Whether NIO is writing to a job.

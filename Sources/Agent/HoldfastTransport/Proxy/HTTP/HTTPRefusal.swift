@@ -2,7 +2,7 @@ internal import NIOHTTP1
 
 /// The response to a request that has not reached a job, or that the job has not answered.
 ///
-/// A browser may show it to anybody, so it explains only mistakes in the web server's configuration.
+/// A browser may show it to anybody, so it explains only errors in the web server's configuration.
 struct HTTPRefusal {
     let status: HTTPResponseStatus
     let body: [UInt8]

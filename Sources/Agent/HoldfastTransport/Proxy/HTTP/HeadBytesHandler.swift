@@ -22,7 +22,7 @@ final class HeadBytesHandler: ChannelDuplexHandler {
 
     private static let firstEscape: UInt32 = 0xF700
 
-    /// What the next bytes are.
+    /// The kind of the next bytes.
     ///
     /// The receiver of the decoder's output must keep it current.
     var input: Input
