@@ -118,7 +118,8 @@ final class HTTPKeyRouter: ChannelDuplexHandler {
         guard values.count == 1 else { return self.refuse(head, policy.explain(.missingKeyField)) }
         // The decoder keeps the blanks that follow a value.
         let bytes = HeadBytesHandler.original(of: values[0]).reversed().drop { $0 == 32 || $0 == 9 }
-        guard
+        // A head that is pipelined behind a body reaches the decoder as it is, which replaces invalid bytes.
+        guard !values[0].unicodeScalars.contains("\u{FFFD}"),
             let key = String(validating: bytes.reversed(), as: UTF8.self).flatMap({ try? Key($0) })
         else {
             return self.refuse(head, policy.explain(.invalidKey))
