@@ -9,6 +9,8 @@ extension EndToEndTests {
         private static let tenantCount = 200
 
         /// Gives each project a file that repeats its name, and adapts the example to the test's paths.
+        ///
+        /// Fossil 2.21 stores its URL during the first request, and answers a simultaneous one with 400.
         private static func setUp(_ cluster: Cluster) throws {
             let (example, here) = (TestPrograms.examples + "/projects", cluster.scratch.path)
             let jobUser = TestAccount.jobs.name
@@ -20,6 +22,8 @@ extension EndToEndTests {
                     cp empty.fossil projects/$name.fossil
                     yes $name | head -n 100000 > data
                     fossil unversioned add data -R projects/$name.fossil
+                    fossil sql -R projects/$name.fossil \\
+                        "INSERT INTO config VALUES ('baseurl:http://$name.example.com', 1, now())"
                 done
                 chown -R \(jobUser) projects
                 sed 's|/opt/projects|\(example)|; s|/srv/projects|\(here)/projects|; s|user: projects|user: \(jobUser)|; s|10m|2s|' \\
