@@ -20,8 +20,8 @@ struct MessageTests {
         let search = #"\.(?:utf8\.)?(?:hasPrefix|hasSuffix|contains|replacing|firstRange|starts)\("#
         let fields = "reason|why|message|summary|next|advice|hint|cause|note|warning|failure"
         let patterns = [
-            // A search in a message, unless it only avoids repeating another one.
-            #"\b(?:\#(fields))\??\#(search)(?!failure\b)"#,
+            // A search in a message.
+            #"\b(?:\#(fields))\??\#(search)"#,
             // A search among messages, or a comparison with a message that is kept in a constant.
             #"\b(?:\#(fields))s\.(?:first|contains|filter)\b.*\$0\#(search)"#,
             #"\b(?:\#(fields)) [!=]= (?:Self|[A-Z]\w+)\.\w+(?:Reason|Text|Message)\b"#,

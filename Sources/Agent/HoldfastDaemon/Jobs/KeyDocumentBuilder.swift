@@ -97,23 +97,15 @@ struct KeyDocumentBuilder {
         {
             document.warning = "stays on drained host \(move.from), because \(move.reason ?? "")"
         }
-        // `last` already describes a failure that consists of the last run.
-        let isNewToReader =
-            document.tasks != nil || [.overdue, .notStarted].contains(document.failure?.kind)
+        let failure = document.addsFailureToReason ? document.failure : nil
         if record.isTemplate {
-            let parts = [reason, document.failure?.message, document.warning]
+            let parts = [reason, failure?.message, document.warning]
             document.reason = parts.compactMap(\.self).joined(separator: "; ")
-        } else if let problem = (isNewToReader ? document.failure?.message : nil)
-            ?? document.warning
-        {
+        } else if let problem = failure?.message ?? document.warning {
             let isRedundant =
-                reason == problem
-                || document.failure?.kind == .overdue
-                    && record.scheduleBlockedUntil(at: self.cache.clusterTime(at: self.now)) != nil
-                || document.waitCause == .noMatchingHost
-                    && problem
-                        == self.cache.derivedAlert(
-                            of: key, record, self.allCandidates, at: self.now)?.text
+                failure?.kind == .overdue && record.scheduleBlockedUntil(at: self.time) != nil
+                || failure?.kind == .notStarted
+                    && [.dependency, .noMatchingHost].contains(document.waitCause)
             document.reason = problem + (isRedundant ? "" : reason.map { "; " + $0 } ?? "")
         }
         if record.job?.spec.dependencies.isEmpty == false,

@@ -131,7 +131,9 @@ extension DashboardPage {
         let pause = details.timer.flatMap { $0.state == .paused ? $0.note ?? "paused" : nil }
         var messages = pause.map { [self.message(.warn, $0)] } ?? []
         var withoutPause = job
-        if job.reason == pause { withoutPause.reason = nil }
+        if pause != nil, job.waitCause == .paused, job.warning == nil, !job.reasonHasFailure {
+            withoutPause.reason = nil
+        }
         // The facts already show the next tick of a healthy schedule.
         guard let text = self.explanation(withoutPause),
             job.hasFailed || job.waitCause != .nextTick || job.warning != nil
@@ -290,7 +292,7 @@ extension DashboardPage {
 
     /// Returns why a job is in its state.
     func explanation(_ job: KeyDocument) -> String? {
-        guard let failure = job.failure?.message, job.reason?.contains(failure) != true else {
+        guard let failure = job.failure?.message, !job.reasonHasFailure else {
             return job.reason.map(self.readable)
         }
         let present = job.reason ?? (job.phase == .running ? "running now" : nil)

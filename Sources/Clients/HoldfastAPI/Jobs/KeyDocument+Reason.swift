@@ -13,4 +13,17 @@ extension KeyDocument {
         return [.backoff: Self.backoffReason, .restartLimit: Self.restartLimitReason][
             self.waitCause]
     }
+
+    /// Whether the agent adds the failure to `reason`, because `last` does not describe it.
+    package var addsFailureToReason: Bool {
+        self.isTemplate || self.tasks != nil
+            || [.overdue, .notStarted].contains(self.failure?.kind)
+    }
+
+    /// Whether `reason` already describes the failure.
+    package var reasonHasFailure: Bool {
+        self.addsFailureToReason
+            || [.backoff, .restartLimit].contains(self.waitCause)
+                && [.restarting, .restartLimit].contains(self.failure?.kind)
+    }
 }

@@ -152,7 +152,7 @@ struct PsCommand: ParsableCommand {
                 failure.kind != .overdue
             {
                 notes.insert("last run: \(Formatting.outcome(last))", at: 0)
-            } else if key.reason?.contains(failure.message) != true {
+            } else if !key.reasonHasFailure {
                 notes.insert(failure.message, at: 0)
             }
             if key.phase == .running { notes.append("running now") }
