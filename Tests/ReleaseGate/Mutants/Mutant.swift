@@ -821,6 +821,12 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c32SiblingIsAwaited
     /// The last instance that works is stopped.
     case c32LastInstanceStays
+    /// The second instance of a large pool is stopped before the first works.
+    case c32FirstIsAlone
+    /// An instance of a large pool is stopped while another is down.
+    case c32ReadinessIsAwaited
+    /// More than a quarter of a pool is unproven.
+    case c32QuarterIsUnproven
     /// A deployment stops a ready instance without the turn of its pool.
     case c32DeploymentNeedsTurn
     /// A deletion removes a revision that was not saved.

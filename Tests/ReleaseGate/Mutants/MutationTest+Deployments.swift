@@ -6,7 +6,8 @@ import HoldfastSimulation
 /// The mutants of deployments (C25, C32 to C37, C41).
 extension MutationTest {
     static let deploymentTests: [MutationTest] =
-        Self.simulatedDeployments + Self.scriptedDeployments + Self.deploymentSteps + Self.setTests
+        Self.simulatedDeployments + Self.scriptedDeployments + Self.largePoolTests
+        + Self.deploymentSteps + Self.setTests
 
     private static let setTests: [MutationTest] =
         ([
@@ -43,6 +44,25 @@ extension MutationTest {
         }
 
     private typealias Jobs = DeploymentScenario
+
+    private static let largePoolTests: [MutationTest] =
+        ([
+            .c32FirstIsAlone,
+            .c32ReadinessIsAwaited,
+            .c32QuarterIsUnproven,
+        ] as [Mutant]).map {
+            let rules: Set<Violation.Rule> = [.stopsDoNotOverlap, .oneInstanceAtATime]
+            return MutationTest(
+                $0, .scenario("a large pool changes"), violates: rules, maxSeeds: 20
+            ) { seed in
+                var scenario = DeploymentScenario(seed: seed)
+                for version in 1...2 {
+                    scenario.apply(Jobs.release(version, of: Jobs.largePool))
+                    scenario.awaitEnd(as: .succeeded)
+                }
+                return scenario.simulation.violation
+            }
+        }
 
     /// The clauses that need a sequence of requests which random clients rarely send.
     private static let scriptedDeployments: [MutationTest] = [

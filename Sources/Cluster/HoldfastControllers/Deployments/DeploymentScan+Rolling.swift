@@ -116,7 +116,7 @@ extension DeploymentScan {
         _ jobs: [Job], _ failures: [Job], _ order: inout Order, _ row: Deployment
     ) {
         let failedPools = Set(failures.compactMap(\.key.template))
-        let watchedPools = Set(jobs.filter { $0.phase == .started }.compactMap(\.key.template))
+        let watchedPools = self.watchedPools(among: jobs)
         let waitingPools = Set(jobs.filter { $0.phase == .waiting }.compactMap(\.key.template))
         var busyPools = watchedPools
         var (turns, awaited) = ([Job](), [Key: [Job]]())
@@ -174,6 +174,24 @@ extension DeploymentScan {
             self.awaitSuccess(of: key, for: dependents, row)
             order.gates.insert(key)
         }
+    }
+
+    /// Returns the pools in which no further instance may change yet (C32).
+    private func watchedPools(among jobs: [Job]) -> Set<Key> {
+        var windows: [Key: ObservationWindow] = [:]
+        for job in jobs {
+            guard let pool = job.key.template else { continue }
+            var window = windows[pool] ?? ObservationWindow()
+            if job.record.countsAsLoad { window.groupSize += 1 }
+            if job.record.hasProvenChange { window.hasProof = true }
+            if job.phase == .started {
+                window.addUnproven(
+                    isReady: job.mark.attempt.failedRun == nil
+                        && self.cache.readyTime(of: job.key, job.record, at: self.now) != nil)
+            }
+            windows[pool] = window
+        }
+        return Set(windows.filter { !$0.value.isOpen }.keys)
     }
 
     /// Changes one instance: a broken one, or else a ready one.

@@ -17,7 +17,7 @@ package struct PoolTurn: Codable, Equatable, Sendable {
     }
 }
 
-/// Lets the instances of a template move or change one at a time (C32).
+/// Lets one instance of a template at a time be down for a move or a change (C32).
 ///
 /// It has at most one request in flight for each pool, and any controller can continue another's turn.
 struct PoolController: Controller {
@@ -77,11 +77,10 @@ struct PoolController: Controller {
     var interval: Duration? { self.activePools.isEmpty ? nil : .milliseconds(250) }
 
     mutating func observe(_ update: Learner.Update) -> Bool {
-        guard case .key(let key, _, let now) = update, now.record.waitsForTurn,
-            let pool = key.template
-        else { return false }
-        self.activePools.insert(pool)
-        return true
+        guard case .key(let key, _, let now) = update, let pool = key.template else { return false }
+        if now.record.waitsForTurn { self.activePools.insert(pool) }
+        // A sibling that has become ready can give a waiter its turn.
+        return self.activePools.contains(pool)
     }
 
     func backoff(after response: NodeResponse, for tag: Tag) -> Duration? {
@@ -175,16 +174,7 @@ struct PoolController: Controller {
         {
             return nil
         }
-        // A sibling that ended meanwhile has changed without a turn, and must first prove the release.
-        // mutant c36ChangedSiblingIsAwaited: false
-        let hasUnprovenSibling = others.contains {
-            Self.phase(of: $0.record, beside: next.record) == .started
-        }
-        if next.move == nil,
-            hasUnprovenSibling || cache.obstacle(toChanging: next.key, next.record) != nil
-        {
-            return nil
-        }
+        if next.move == nil, cache.obstacle(toChanging: next.key, next.record) != nil { return nil }
         if let move = next.move,
             let failed = others.first(where: { Self.hasEndedDrain($0, of: move, cache) })
         {
@@ -192,7 +182,7 @@ struct PoolController: Controller {
             return confirm(failed.key) ?? refuse("\(failed.key) moved first, and \(reason)")
         }
         // mutant c32SiblingIsAwaited: true
-        guard !others.contains(where: { $0.condition == .pending }) else { return nil }
+        guard Self.window(of: next, beside: others, cache, at: now).isOpen else { return nil }
         let working = others.first { $0.condition == .works }
         // mutant c32LastInstanceStays: false
         let isLast = working == nil
@@ -219,6 +209,37 @@ struct PoolController: Controller {
                 EntryRecord.encode(next.turn, replacing: stored), to: entry,
                 if: .unchanged(stored),
                 keep: Self.retention, at: cache.clusterTime(at: now))
+    }
+
+    /// Returns the siblings that have yet to work, for the operation that `next` belongs to.
+    private static func window(
+        of next: Waiter, beside others: [Instance], _ cache: ClusterCache, at now: EventTime
+    ) -> ObservationWindow {
+        var window = ObservationWindow(groupSize: 1 + others.count { $0.condition != .idle })
+        for other in others {
+            let record = other.record
+            // A sibling that ended meanwhile has changed without a turn, and must also prove the release.
+            // mutant c36ChangedSiblingIsAwaited: false
+            let isWatched =
+                next.move == nil && Self.phase(of: record, beside: next.record) == .started
+            if isWatched || other.condition == .pending {
+                window.addUnproven(isReady: cache.readyTime(of: other.key, record, at: now) != nil)
+            }
+            if Self.proves(record, for: next) { window.hasProof = true }
+        }
+        return window
+    }
+
+    /// Returns whether a sibling works that the operation of `next` has stopped.
+    ///
+    /// A rebalance has no identity in the records, and therefore awaits its own first move.
+    private static func proves(_ sibling: KeyRecord, for next: Waiter) -> Bool {
+        guard let move = next.move else {
+            return sibling.hasProvenChange && sibling.fence == next.record.fence
+                && sibling.mark?.isRevert == next.record.mark?.isRevert
+        }
+        return sibling.hasProvenMove && sibling.move?.drain == move.drain
+            && (move.drain == nil || sibling.move?.origin == move.origin)
     }
 
     private static func waiters(of key: Key, _ cache: ClusterCache) -> [Waiter] {

@@ -17,7 +17,7 @@ struct DrainQueue: Sendable {
     private var dependencies: [Key: [Key]] = [:]
     /// The inverse of `dependencies`.
     private var dependents: [Key: SortedKeySet<Key>] = [:]
-    private var largestCount = 0
+    private var pace = MovePace()
     /// The failed move that has ended a drain, after which the pending services stay.
     var failure: Failure?
 
@@ -30,14 +30,19 @@ struct DrainQueue: Sendable {
         self.pending.insert(key)
         self.dependencies[key] = dependencies
         for other in dependencies { self.dependents[other, default: SortedKeySet()].insert(key) }
-        self.largestCount = max(self.largestCount, self.dependencies.count)
+        self.pace.serviceCount = max(self.pace.serviceCount, self.dependencies.count)
     }
 
     /// The service to stop now, or `nil` if a move in flight must complete first.
     var next: Key? {
-        guard self.inFlight.count < Rebalance.concurrency(forServiceCount: self.largestCount),
-            var key = self.pending.first
-        else { return nil }
+        self.first.flatMap {
+            self.pace.admits($0, beside: self.inFlight.mapValues(\.isReady)) ? $0 : nil
+        }
+    }
+
+    /// The pending service that comes first, unless its dependents are still moving.
+    private var first: Key? {
+        guard var key = self.pending.first else { return nil }
         // Concurrent applies can create a cycle, in which any service may go first.
         for _ in 0..<Self.maximumDepth {
             // mutant c18DependentsGoFirst: return key
@@ -56,6 +61,12 @@ struct DrainQueue: Sendable {
         self.inFlight[key] = handover
     }
 
+    mutating func observe(_ key: Key, _ record: KeyRecord) {
+        guard var watch = self.inFlight[key] else { return }
+        self.pace.observe(record, of: key, in: &watch)
+        self.inFlight[key] = watch
+    }
+
     mutating func remove(_ key: Key) {
         self.pending.remove(key)
         self.inFlight[key] = nil
@@ -63,17 +74,6 @@ struct DrainQueue: Sendable {
             self.dependents[other]?.remove(key)
             if self.dependents[other]?.isEmpty == true { self.dependents[other] = nil }
         }
-    }
-}
-
-/// A move that this host has proposed, and whose result it awaits.
-struct MoveWatch: Sendable {
-    let move: JobMove
-    /// The monotonic time after which the move is no longer awaited.
-    let deadlineNanoseconds: Int64
-
-    init(_ move: JobMove, _ record: KeyRecord, _ outbox: Outbox) {
-        self.move = move
-        self.deadlineNanoseconds = outbox.deadline(after: record.job?.spec.moveTimeout ?? .zero)
+        if self.isEmpty { self.pace.forgetProofs() }
     }
 }

@@ -206,13 +206,14 @@ extension Node {
             .key(.move(move, record.token)), to: .key(key), for: .move(key), within: .seconds(2))
     }
 
-    /// Stops the next services of this drained host, once the previous ones work (C18).
+    /// Stops the next services of this drained host, as far as the previous ones allow (C18).
     mutating func continueDrain() {
         guard self.isDrained else {
             self.drainOrder = DrainQueue()
             return
         }
         for (key, handover) in self.drainOrder.inFlight.sorted(by: { $0.key < $1.key }) {
+            if let record = self.learner.keys[key]?.record { self.drainOrder.observe(key, record) }
             if let move = self.learner.keys[key]?.record.move, move.number == handover.move.number,
                 move.isFailure, move.hadWorked
             {

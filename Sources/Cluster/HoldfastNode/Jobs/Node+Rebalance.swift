@@ -38,8 +38,8 @@ extension Node {
             self.outbox.add(.respond(rebalance.request, .membership(.moves(moves))))
             guard !rebalance.isDryRun, !moves.isEmpty else { return }
             rebalance.startMoves(moves)
-        case .moving(let concurrency):
-            guard self.advanceMoves(&rebalance, concurrency) else { return }
+        case .moving:
+            guard self.advanceMoves(&rebalance) else { return }
             delay = Self.balanceInterval
         }
         self.rebalance = rebalance
@@ -65,19 +65,24 @@ extension Node {
         rebalance.phase = count == 0 ? .planning : .scanning(after: next)
     }
 
-    /// Checks the in-flight moves, and starts new ones up to the concurrency limit.
+    /// Checks the in-flight moves, and starts the next ones that are due.
     ///
     /// - Returns: Whether the rebalance is still in progress.
-    private mutating func advanceMoves(_ rebalance: inout Rebalance, _ concurrency: Int) -> Bool {
-        for (key, migration) in rebalance.inFlight.sorted(by: { $0.key < $1.key }) {
+    private mutating func advanceMoves(_ rebalance: inout Rebalance) -> Bool {
+        for (key, var migration) in rebalance.inFlight.sorted(by: { $0.key < $1.key }) {
+            if let record = self.learner.keys[key]?.record {
+                rebalance.pace.observe(record, of: key, in: &migration.watch)
+            }
             rebalance.inFlight[key] = self.advance(migration, &rebalance)
         }
-        while rebalance.inFlight.count < concurrency, self.quorumHistory.isAvailable {
-            let pools = Set(rebalance.inFlight.keys.compactMap(\.template))
+        while self.quorumHistory.isAvailable {
+            let (pace, inFlight) = (rebalance.pace, rebalance.inFlight.mapValues(\.watch.isReady))
             let index = rebalance.pending.suffix(self.settings.stepLimit).lastIndex {
-                $0.key.template.map(pools.contains) != true
+                !pace.awaitsSibling($0.key, beside: inFlight)
             }
-            guard let index, !self.awaits(rebalance.pending[index].to, &rebalance) else { break }
+            guard let index, pace.admits(rebalance.pending[index].key, beside: inFlight),
+                !self.awaits(rebalance.pending[index].to, &rebalance)
+            else { break }
             let plan = rebalance.pending.remove(at: index)
             rebalance.inFlight[plan.key] = self.startMigration(plan)
         }

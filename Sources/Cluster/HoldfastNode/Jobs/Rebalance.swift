@@ -15,13 +15,8 @@ struct Rebalance: Sendable {
         /// The keys after `after` are being scanned for services.
         case scanning(after: Key?)
         case planning
-        /// Services are moving, at most `concurrency` at a time.
-        case moving(concurrency: Int)
+        case moving
     }
-
-    /// The number of services for each move that may be in flight.
-    private static let servicesPerMove = 20
-    private static let maximumConcurrency = 32
 
     let request: RequestID
     let isDryRun: Bool
@@ -33,6 +28,7 @@ struct Rebalance: Sendable {
     /// For each destination that is not up, the monotonic time in nanoseconds until which moves wait.
     var destinationDeadlines: [HostName: Int64] = [:]
     var movedCount = 0
+    var pace = MovePace()
 
     init(request: RequestID, isDryRun: Bool, among candidates: [PlacementOrder.Candidate]) {
         self.request = request
@@ -42,12 +38,7 @@ struct Rebalance: Sendable {
 
     mutating func startMoves(_ moves: [ServiceRebalancePlan.Move]) {
         self.pending = moves.reversed()
-        self.phase = .moving(
-            concurrency: Self.concurrency(forServiceCount: self.plan.serviceCount))
-    }
-
-    /// Returns how many of `count` services may be moving at once.
-    static func concurrency(forServiceCount count: Int) -> Int {
-        max(1, min(Self.maximumConcurrency, count / Self.servicesPerMove))
+        self.pace.serviceCount = self.plan.serviceCount
+        self.phase = .moving
     }
 }

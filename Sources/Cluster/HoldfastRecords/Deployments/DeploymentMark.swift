@@ -95,6 +95,13 @@ extension KeyRecord {
     /// The number of the latest deployment that has marked the job, or 0.
     package var fence: UInt64 { self.mark?.number ?? 0 }
 
+    /// Whether the latest deployment has stopped a run of the job, and has seen its successor work.
+    package var hasProvenChange: Bool {
+        guard let attempt = self.mark?.attempt else { return false }
+        return [.replace, .restart].contains(attempt.change) && attempt.phase == .succeeded
+            && self.isServing
+    }
+
     /// Whether the job does not exist yet, and a deployment is about to create it.
     package var awaitsCreation: Bool {
         self.job == nil && self.mark?.isPending == true && self.mark?.attempt.change == .create

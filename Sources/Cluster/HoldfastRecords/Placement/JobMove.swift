@@ -74,6 +74,16 @@ extension KeyRecord {
             && self.holder != nil
     }
 
+    /// Whether the run that has followed the last move is ready.
+    package var isReadyAfterMove: Bool {
+        self.isServing && self.move.map { self.token > $0.token } == true
+    }
+
+    /// Whether the last move has stopped a ready run, and its successor has worked and is still ready.
+    package var hasProvenMove: Bool {
+        self.isReadyAfterMove && self.move?.phase == .done && self.move?.wasReady == true
+    }
+
     /// Whether the service is on its way to its origin, or to an untried host, after a failed move.
     var isReturning: Bool {
         guard let move = self.move, move.phase == .failed, move.wasReady,

@@ -25,6 +25,17 @@ import Testing
         #expect(simulation.violation == nil)
     }
 
+    @Test(
+        "C32: Moves in a large pool overlap no further than I40 allows",
+        arguments: 1...12 as ClosedRange<UInt64>)
+    func largePools(seed: UInt64) {
+        var settings = FaultProfile.pools.settings(seed: seed)
+        (settings.keyCount, settings.hasTemplate) = (8 + Int(seed % 6), true)
+        var simulation = Simulation(settings)
+        simulation.runToEnd()
+        #expect(simulation.violation == nil)
+    }
+
     // The seeds found these bugs:
     // - 911055: A deletion overtook an undo, and the job returned without its set.
     // - 7011012: A job whose return had been reverted was revived beside its first successor.

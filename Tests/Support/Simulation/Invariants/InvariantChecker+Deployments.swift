@@ -167,6 +167,7 @@ extension InvariantChecker {
     mutating func checkDeployment(of name: String, _ record: KeyRecord) {
         guard self.deployments.isEnabled,
             let key = DeploymentWorkload.keys.first(where: { $0.text == name })
+                ?? DeploymentWorkload.largePool.first(where: { $0.text == name })
         else { return }
         self.noteUptime(of: key)
         let known = self.deployments.records.updateValue(record, forKey: key)

@@ -204,6 +204,9 @@ extension InvariantChecker {
                 attempt.change == .replace, attempt.phase == .started || attempt.phase == .failed,
                 !attempt.hasRelapsed
             else { continue }
+            // I40 limits the overlap in a large pool.
+            let isLarge = self.deployments.records.keys.count { $0.template != nil } >= 8
+            if isLarge, attempt.phase == .started, other.isServing { continue }
             self.fail(
                 .oneInstanceAtATime, "\(row.summary), and changes \(key) before \(sibling) works")
         }

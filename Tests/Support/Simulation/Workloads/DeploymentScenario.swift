@@ -6,6 +6,7 @@ package import HoldfastRecords
 /// A cluster without random faults or clients, which has a working release and is deployed to by a script.
 package struct DeploymentScenario {
     package static let pool = Array(DeploymentWorkload.pool.prefix(3))
+    package static let largePool = DeploymentWorkload.largePool
     package static let migration = DeploymentWorkload.migration
     package static let database = DeploymentWorkload.database
     /// A job that the first release does not have.

@@ -12,6 +12,8 @@ struct DeploymentWorkload: Sendable {
     }
 
     static let pool = (1...4).map { Self.key("web@\($0)") }
+    /// A pool that is large enough for its observation to overlap, and that only scripts deploy.
+    static let largePool = (1...12).map { Self.key("web@\($0)") }
     /// The pool depends on `migration`, and `worker` on `database`.
     static let (migration, database, worker) = (
         Self.key("migrate"), Self.key("db"), Self.key("worker")

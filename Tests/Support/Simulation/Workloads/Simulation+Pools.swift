@@ -12,13 +12,23 @@ struct PoolCheckerState: Sendable {
     var readySince: [String: VirtualTime] = [:]
     /// The instances that a move or a deployment has stopped while they were ready, until they work or are broken.
     var stops: [String: (token: Token, time: VirtualTime)] = [:]
+    /// Whether a stopped instance has worked again since the latest deployment began.
+    private var hasProof = false
+    private var latestDeployment: UInt64 = 0
+
+    init(isCalm: Bool) { self.isCalm = isCalm }
 
     /// Notes a chosen record, and returns the violation that it shows.
     mutating func observe(_ key: String, _ record: KeyRecord, at now: VirtualTime) -> String? {
         // Clocks drift, so the limits are a little below the minimum healthy time and C18's timeout.
         let limit = self.minimumHealthyTime * 9 / 10
-        self.stops = self.stops.filter { [readySince] other, stop in
-            now - stop.time < .seconds(29) && now - (readySince[other] ?? now) < limit
+        for (other, stop) in self.stops {
+            let works = now - (self.readySince[other] ?? now) >= limit
+            self.hasProof = self.hasProof || works
+            if works || now - stop.time >= .seconds(29) { self.stops[other] = nil }
+        }
+        if record.fence > self.latestDeployment {
+            (self.latestDeployment, self.hasProof) = (record.fence, false)
         }
         let old = self.records.updateValue(record, forKey: key)
         let wasServing = old?.isServing == true && old?.token == record.token
@@ -39,8 +49,12 @@ struct PoolCheckerState: Sendable {
         // An instance that no host can run is broken at once.
         defer { if record.job?.spec.placement.require.isEmpty == false { self.stops[key] = nil } }
         self.stops[key] = (record.token, now)
-        if let other = self.stops.keys.filter({ $0 != key }).min() {
+        let others = self.stops.keys.filter { $0 != key }.sorted()
+        if let other = others.first(where: { !self.hasProof || self.readySince[$0] == nil }) {
             return "\(key) is stopped while \(other) is moving"
+        }
+        if self.stops.count > max(1, self.records.count / 4) {
+            return "\(key) is stopped while \(others) are unproven"
         }
         return self.isCalm && self.readySince.isEmpty ? "\(key) was the last ready instance" : nil
     }

@@ -1,0 +1,62 @@
+import HoldfastCore
+import HoldfastRecords
+
+/// Decides when a drain or a rebalance starts its next move (C18).
+struct MovePace: Sendable {
+    /// The number of services for each one that may be down.
+    private static let servicesPerMove = 20
+    private static let maximumConcurrency = 32
+
+    /// The number of services that the operation looks at.
+    var serviceCount = 0
+    /// The pools and single jobs of which the operation has moved a service that works.
+    private var provenGroups: Set<Key> = []
+
+    /// The number of moves that may wait for a ready run at once.
+    var concurrency: Int {
+        max(1, min(Self.maximumConcurrency, self.serviceCount / Self.servicesPerMove))
+    }
+
+    /// Updates a move in flight from the record of its service.
+    mutating func observe(_ record: KeyRecord, of key: Key, in watch: inout MoveWatch) {
+        watch.isReady = record.move?.number == watch.move.number && record.isReadyAfterMove
+        if watch.isReady, record.hasProvenMove { self.provenGroups.insert(key.template ?? key) }
+    }
+
+    mutating func forgetProofs() { self.provenGroups = [] }
+
+    /// Returns whether the move of `key` may start beside those in flight, which map to whether their next run is ready.
+    func admits(_ key: Key, beside inFlight: [Key: Bool]) -> Bool {
+        guard inFlight.count >= self.concurrency else { return true }
+        guard !self.provenGroups.isEmpty, inFlight.count(where: { !$1 }) < self.concurrency
+        else { return false }
+        // `PoolController` limits the unproven instances of a pool by the size of the pool.
+        guard key.template == nil else { return true }
+        var window = ObservationWindow(groupSize: self.serviceCount, hasProof: true)
+        for other in inFlight.keys where other.template == nil { window.addUnproven(isReady: true) }
+        return window.isOpen
+    }
+
+    /// Returns whether a sibling in flight keeps the move of an instance from being proposed.
+    func awaitsSibling(_ key: Key, beside inFlight: [Key: Bool]) -> Bool {
+        guard let pool = key.template else { return false }
+        let hasProof = self.provenGroups.contains(key.template ?? key)
+        return inFlight.contains { other, isReady in
+            other.template == pool && !(isReady && hasProof)
+        }
+    }
+}
+
+/// A move that this host has proposed, and whose result it awaits.
+struct MoveWatch: Sendable {
+    let move: JobMove
+    /// The monotonic time after which the move is no longer awaited.
+    let deadlineNanoseconds: Int64
+    /// Whether the next run is ready, and only has to last for the minimum healthy time.
+    fileprivate(set) var isReady = false
+
+    init(_ move: JobMove, _ record: KeyRecord, _ outbox: Outbox) {
+        self.move = move
+        self.deadlineNanoseconds = outbox.deadline(after: record.job?.spec.moveTimeout ?? .zero)
+    }
+}
