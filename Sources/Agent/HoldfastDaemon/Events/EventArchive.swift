@@ -87,25 +87,23 @@ package final class EventArchive: Sendable {
     ) -> EventLoopFuture<[EventDocument]> {
         self.loop.flatScheduleTask(in: TimeAmount(Duration.nextLoopIteration)) {
             var (found, index) = (newer, index)
-            let key = query.key.map { ArraySlice($0.text.utf8) }
-            let from = query.from.map { Array(Timestamp.format($0).utf8) } ?? []
             let size = Int(self.policy.fileBytes) + RotatingLogWriter.maxOverrunBytes
-            for line in Self.lines(Self.tail(of: self.files, number, size)).reversed() {
+            let search = EventLineSearch(query, in: Self.tail(of: self.files, number, size))
+            for line in search.matches.reversed() {
                 guard found.count < query.count else { break }
                 // The index check skips duplicates, because the files may have been rotated since
                 // the last step.
-                guard !line.lexicographicallyPrecedes(from),
-                    key == nil || Self.fields(line)?[5] == key,
-                    let event = Self.decode(line), event.index < index,
-                    key != nil || !event.isAlertDelivery
+                guard let event = Self.decode(line), event.index < index,
+                    query.key != nil || !event.isAlertDelivery
                 else { continue }
                 found.append(event)
                 index = event.index
             }
             self.statistics?.recordProgress()
-            guard found.count < query.count, number + 1 < self.policy.fileCount else {
-                return self.loop.makeSucceededFuture(found.reversed())
-            }
+            // The newest file can be too short to show that the clock was not set back for a while.
+            guard found.count < query.count, number + 1 < self.policy.fileCount,
+                number == 0 || !search.isAllTooOld
+            else { return self.loop.makeSucceededFuture(found.reversed()) }
             return self.find(query, below: index, in: number + 1, newer: found)
         }.futureResult
     }
@@ -137,14 +135,10 @@ package final class EventArchive: Sendable {
         bytes[bytes.count - 1] = 0x0A
     }
 
-    private static func fields(_ line: ArraySlice<UInt8>) -> [ArraySlice<UInt8>]? {
-        let fields = line.split(separator: 0x09, maxSplits: 6, omittingEmptySubsequences: false)
-        return fields.count == 7 ? fields : nil
-    }
-
     private static func decode(_ line: ArraySlice<UInt8>) -> EventDocument? {
-        guard let fields = Self.fields(line)?.map({ String(decoding: $0, as: UTF8.self) }),
-            let index = UInt64(fields[1]), index < Limits.counter
+        let fields = line.split(separator: 0x09, maxSplits: 6, omittingEmptySubsequences: false)
+            .map { String(decoding: $0, as: UTF8.self) }
+        guard fields.count == 7, let index = UInt64(fields[1]), index < Limits.counter
         else { return nil }
         return EventDocument(
             index: index, at: fields[0], kind: fields[2], key: fields[5].isEmpty ? nil : fields[5],

@@ -37,6 +37,11 @@ struct EventArchiveTests {
             try find(EventQuery(key: Key("a b"), count: 2), below: 1000).map(\.index) == [980, 990])
         #expect(
             try find(EventQuery(from: WallTime(milliseconds: 999))).map(\.index) == [999, 1000])
+        for first in stride(from: all[0].index, to: 1000, by: 7) {
+            let query = EventQuery(from: WallTime(milliseconds: Int64(first)))
+            #expect(try find(query).map(\.index) == Array(first...1000))
+        }
+        for key in ["a", "h1", "exited 3"] { #expect(try find(EventQuery(key: Key(key))).isEmpty) }
         #expect(logs.fileNames == ["events", "events.1", "events.2"])
         try logs.shutDown()
     }
