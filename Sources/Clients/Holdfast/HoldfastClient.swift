@@ -122,9 +122,16 @@ public struct HoldfastClient: Sendable {
         _ request: EndpointRequest<StreamedResponse<Document>>,
         _ transform: @escaping @Sendable (Document) throws -> Element?
     ) async throws(HoldfastError) -> Updates<Element> {
+        Updates(try await self.openStream(request), of: request.endpoint, transform)
+    }
+
+    /// Sends a request whose response has no time limit once it has begun.
+    func openStream<Element>(_ request: EndpointRequest<StreamedResponse<Element>>)
+        async throws(HoldfastError) -> HTTPResponseBodyReader
+    {
         let response = try await self.open(Request(request, timeout: self.timeout))
         response.exchange.setTimeout(nil)
-        return Updates(response, of: request.endpoint, transform)
+        return response
     }
 
     /// Gets a resource that is not a document of the API, such as a page of the dashboard.

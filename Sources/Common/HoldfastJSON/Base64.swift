@@ -2,8 +2,8 @@
 package enum Base64 {
     private static let alphabet = Array(
         "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
-    /// The value of each byte as a digit, or `nil` if it is not in the alphabet.
-    private static let digitValues = (0...UInt8.max).map { Self.alphabet.firstIndex(of: $0) }
+    /// The value of each byte as a digit, or -1 if it is not in the alphabet.
+    private static let digitValues = (0...UInt8.max).map { Self.alphabet.firstIndex(of: $0) ?? -1 }
     private static let padding = UInt8(ascii: "=")
 
     /// Returns the padded Base64 encoding of `bytes`.
@@ -28,20 +28,25 @@ package enum Base64 {
 
     /// Decodes padded Base64 text, or returns `nil` if the text is not a canonical encoding.
     package static func decode(_ text: String) -> [UInt8]? {
-        let (digits, values) = (Array(text.utf8), Self.digitValues)
+        let values = Self.digitValues
+        var digits = Array(text.utf8)
+        guard digits.count.isMultiple(of: 4) else { return nil }
+        let paddingCount = digits.suffix(2).reversed().prefix { $0 == Self.padding }.count
+        digits.replaceSubrange(
+            (digits.count - paddingCount)...,
+            with: repeatElement(Self.alphabet[0], count: paddingCount))
         var bytes = [UInt8](repeating: 0, count: digits.count / 4 * 3)
         for group in 0..<digits.count / 4 {
             var bits = 0
-            for offset in 0..<4 {
-                bits = bits << 6 | (values[Int(digits[4 * group + offset])] ?? 0)
-            }
+            for offset in 0..<4 { bits = bits &<< 6 | values[Int(digits[4 * group + offset])] }
+            guard bits >= 0 else { return nil }
             for offset in 0..<3 {
                 bytes[3 * group + offset] = UInt8(truncatingIfNeeded: bits >> (16 - 8 * offset))
             }
         }
-        let size = bytes.count - digits.suffix(2).count { $0 == Self.padding }
-        bytes.removeSubrange(max(0, size)...)
-        // This rejects other characters, wrong padding and nonzero unused bits.
-        return Array(Self.encode(bytes).utf8) == digits ? bytes : nil
+        // The unused bits must be zero.
+        guard bytes.suffix(paddingCount).allSatisfy({ $0 == 0 }) else { return nil }
+        bytes.removeLast(paddingCount)
+        return bytes
     }
 }

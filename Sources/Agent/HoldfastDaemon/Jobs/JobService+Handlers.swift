@@ -107,6 +107,15 @@ extension JobService {
                 }
             }
         }
+        router.handle(.logFrames) { request in
+            try Self.authorizeLogs(request) { query, refusal in
+                request.streamBytes { subscriber in
+                    self.logs(request[.key], query, refusal: refusal) {
+                        subscriber($0.map(\.frame))
+                    }
+                }
+            }
+        }
         router.handle(.logText) { request in
             try Self.authorizeLogs(request) { query, refusal in
                 var formatter = LogTextFormatter()

@@ -17,7 +17,7 @@ import Synchronization
 /// The methods are thread-safe.
 package final class LogCollector: Sendable {
     /// The maximum size of one chunk that is delivered to a reader.
-    package static let chunkBytes = 16 * 1024
+    package static let chunkBytes = 64 * 1024
 
     let directory: String
     let loop: any EventLoop
@@ -47,9 +47,16 @@ package final class LogCollector: Sendable {
         /// The output of each key that was lost, and that its log does not mention yet.
         var gaps: [ByteEqualString: RunOutputSize] = [:]
         var readers: [ByteEqualString: [UInt64: Reader]] = [:]
+        var pauses: [RunID: Pause] = [:]
         var lostBytes = 0
         /// The amount of output from the newest run of each key.
         var latestRuns: [ByteEqualString: RunOutputSize] = [:]
+    }
+
+    private struct Pause {
+        var pace = PipePace()
+        /// The pipe that is being left alone, and the timer that resumes it.
+        var pending: (pipe: Pipe, timer: Scheduled<Void>)?
     }
 
     private struct RunOutputSize {
@@ -106,6 +113,7 @@ package final class LogCollector: Sendable {
         self.loop.execute {
             self.writer(of: name.key).policy = policy
             self.state.value.pipes[name, default: 0] += 1
+            self.endPause(of: name)
             // The guard sends the pipe again with the exit report, possibly after it was read to
             // the end.
             let key = ByteEqualString(name.key)
@@ -152,8 +160,37 @@ package final class LogCollector: Sendable {
         self.loop.execute {
             self.markGap(of: name, adding: 0)
             self.append(name, buffer)
-            pipe.resumeIfWaiting()
+            self.resume(pipe, of: name, afterChunkOf: buffer.readableBytes)
         }
+    }
+
+    /// Lets a pipe be read again, at once or after a pause.
+    ///
+    /// Must be called on the log loop.
+    private func resume(_ pipe: Pipe, of name: RunID, afterChunkOf byteCount: Int) {
+        var pause = self.state.value.pauses[name] ?? Pause()
+        pause.pending = pause.pace.pause(afterChunkOf: byteCount, at: .now()).map {
+            (
+                pipe,
+                self.loop.scheduleTask(in: $0) {
+                    self.state.value.pauses[name]?.pending = nil
+                    pipe.resumeIfWaiting()
+                }
+            )
+        }
+        self.state.value.pauses[name] = pause
+        if pause.pending == nil { pipe.resumeIfWaiting() }
+    }
+
+    /// Has the last output of a run read without delay.
+    ///
+    /// Must be called on the log loop.
+    private func endPause(of name: RunID) {
+        guard let (pipe, timer) = self.state.value.pauses.removeValue(forKey: name)?.pending else {
+            return
+        }
+        timer.cancel()
+        pipe.resumeIfWaiting()
     }
 
     /// Starts or stops dropping output, so that jobs continue while the log directory hangs.
@@ -222,6 +259,7 @@ package final class LogCollector: Sendable {
 
     private func finishRun(_ name: RunID, dropped: Int) {
         self.markGap(of: name, adding: dropped)
+        self.endPause(of: name)
         self.state.value.pipes[name] = self.state.value.pipes[name].flatMap {
             $0 > 1 ? $0 - 1 : nil
         }

@@ -10,7 +10,7 @@ import NIOCore
 /// Confined to its event loop.
 final class LogRelay {
     /// The number of bytes that a reader may have left unconsumed before its read pauses.
-    static let windowBytes = 32 * 1024
+    static let windowBytes = 128 * 1024
     private static let maxMemberStreams = 256
 
     private let logs: LogCollector

@@ -27,10 +27,25 @@ extension HoldfastClient {
         runs: ClosedRange<FencingToken>? = nil, from time: String? = nil, timestamps: Bool = false,
         untilExit: Bool = false
     ) async throws(HoldfastError) -> Updates<LogDocument> {
-        try await self.stream(
-            EndpointRequest(.logParts, key).with(.lines, lines).with(.followLogs, follow)
+        let response = try await self.openStream(
+            EndpointRequest(.logFrames, key).with(.lines, lines).with(.followLogs, follow)
                 .with(.logHost, text: host).with(.run, runs?.lowerBound.rawValue)
                 .with(.throughRun, runs?.upperBound.rawValue).with(.logsFrom, text: time)
                 .with(.timestamps, timestamps).with(.wholeRun, untilExit))
+        return Updates(LogFrameReader(response: response))
     }
+}
+
+/// Reads the parts of a log, each of which is a header line and the bytes that it announces.
+private struct LogFrameReader: UpdateReader {
+    var response: HTTPResponseBodyReader
+
+    mutating func read() async throws(HoldfastError) -> LogDocument? {
+        guard let line = try await self.response.nextLine() else { return nil }
+        let header: LogFrameHeader = try self.response.decode(line) { $0 }
+        return header.part(with: try await self.response.nextBytes(header.length))
+    }
+
+    var endError: HoldfastError? { nil }
+    func close() { self.response.exchange.close() }
 }

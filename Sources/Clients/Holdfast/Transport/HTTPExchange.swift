@@ -192,7 +192,7 @@ package final class HTTPExchange: Sendable {
     /// Returns the next chunk of the response body, or `nil` at the end of the body.
     func nextChunk() async throws(TransportFailure) -> [UInt8]? {
         switch try await self.next() {
-        case .bytes(let bytes): Array(bytes.readableBytesView)
+        case .bytes(let bytes): Array(buffer: bytes)
         case .end: nil
         case .status: throw .malformed("two responses to one request")
         }

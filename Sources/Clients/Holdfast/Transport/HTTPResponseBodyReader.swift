@@ -86,6 +86,23 @@ package struct HTTPResponseBodyReader: Sendable {
         }
     }
 
+    /// Returns the `count` bytes that follow the last line.
+    mutating func nextBytes(_ count: Int) async throws(HoldfastError) -> [UInt8] {
+        guard (0...Self.maxResponseBytes).contains(count) else {
+            throw self.error(.malformed("a part has an invalid length"))
+        }
+        var result: [UInt8] = []
+        result.reserveCapacity(count)
+        while true {
+            let available = self.bytes[self.start...].prefix(count - result.count)
+            result += available
+            self.start = available.endIndex
+            guard result.count < count else { return result }
+            guard let chunk = try await self.nextChunk() else { throw self.error(.truncated) }
+            (self.bytes, self.start) = (chunk, 0)
+        }
+    }
+
     /// Returns the data of the next server-sent event, or `nil` at the end of the stream.
     ///
     /// Only `data:` lines are used. See WHATWG HTML, "Server-sent events", section 9.2.6.

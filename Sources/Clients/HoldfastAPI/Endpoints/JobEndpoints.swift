@@ -7,7 +7,7 @@ extension AnyEndpoint {
         restartJobs,
         getDeployment, listDeploymentJobs, deleteJobs, startJob,
         stopJob, restartJob, moveJob, reloadJob, signalJob, freezeJob, thawJob, runJob, logParts,
-        logText, attachToRun,
+        logFrames, logText, attachToRun,
     ]
 
     /// The size limit of a body that contains a command.
@@ -153,6 +153,11 @@ extension AnyEndpoint {
         summary: "Get the output of a job with its hosts and runs.", parameters: logParameters,
         response: .lines(LogDocument.self), quotas: [.logStreams])
 
+    package static let logFrames = Endpoint(
+        .get, "/v1/keys/{key}/logs", selectedBy: .frames, permission: .read,
+        summary: "Get the output of a job with its hosts and runs, without an encoding.",
+        parameters: logParameters, response: .byteStream, quotas: [.logStreams])
+
     package static let logText = Endpoint(
         .get, "/v1/keys/{key}/logs", permission: .read,
         summary: "Get the output of a job from all hosts that ran it.", parameters: logParameters,
@@ -219,6 +224,10 @@ extension AnyParameter {
     package static let timestamps = flag("times", "Prefix each line with a timestamp.")
     package static let parts = flag(
         "parts", "Return JSON documents that identify the host and run of the output.")
+    package static let frames = flag(
+        "frames",
+        "Like `parts`, but each line has a `length` in place of `base64`, and that many bytes of output follow it."
+    )
 }
 
 extension KeyList: Page {

@@ -52,24 +52,75 @@ public struct LogDocument: Codable, Hashable, Sendable {
     /// The fencing token of the run, if known.
     public var run: UInt64?
     /// The output of the run, in Base64.
-    public var base64: String?
+    public var base64: String? {
+        get { self.output.map(Base64.encode) }
+        set { self.output = newValue.flatMap(Base64.decode) }
+    }
     /// The reason why the output stored on `host` is unavailable.
     public var missing: String?
+    private var output: [UInt8]?
+
+    private enum CodingKeys: CodingKey { case host, run, base64, missing }
+
+    /// Decodes a line of the response.
+    ///
+    /// - Throws: Any error of `decoder`.
+    public init(from decoder: any Decoder) throws {
+        let container = try decoder.container(keyedBy: CodingKeys.self)
+        self.host = try container.decode(String.self, forKey: .host)
+        self.run = try container.decodeIfPresent(UInt64.self, forKey: .run)
+        self.base64 = try container.decodeIfPresent(String.self, forKey: .base64)
+        self.missing = try container.decodeIfPresent(String.self, forKey: .missing)
+    }
+
+    /// Encodes a line of the response.
+    ///
+    /// - Throws: Any error of `encoder`.
+    public func encode(to encoder: any Encoder) throws {
+        var container = encoder.container(keyedBy: CodingKeys.self)
+        try container.encode(self.host, forKey: .host)
+        try container.encodeIfPresent(self.run, forKey: .run)
+        try container.encodeIfPresent(self.base64, forKey: .base64)
+        try container.encodeIfPresent(self.missing, forKey: .missing)
+    }
 
     package init(_ event: LogStreamEvent) {
         switch event {
         case .output(let bytes, let host, let run):
             self.host = host.text
             self.run = run > 0 ? run : nil
-            self.base64 = Base64.encode(bytes)
+            self.output = bytes
         case .missing(let host, let why):
             self.host = host.text
             self.missing = why
         }
     }
 
+    fileprivate init(host: String, run: UInt64?, missing: String?, output: [UInt8]) {
+        (self.host, self.run, self.missing) = (host, run, missing)
+        self.output = missing == nil ? output : nil
+    }
+
     /// The decoded output, which is empty if the output is unavailable.
-    public var bytes: [UInt8] { self.base64.flatMap(Base64.decode) ?? [] }
+    public var bytes: [UInt8] { self.output ?? [] }
+}
+
+/// The line that precedes each part of the response to `GET /v1/keys/KEY/logs?frames`.
+package struct LogFrameHeader: Codable, Sendable {
+    private var host: String
+    private var run: UInt64?
+    private var missing: String?
+    /// The number of bytes of output that follow the line.
+    package private(set) var length: Int
+
+    package init(_ part: LogDocument) {
+        (self.host, self.run, self.missing) = (part.host, part.run, part.missing)
+        self.length = part.bytes.count
+    }
+
+    package func part(with output: [UInt8]) -> LogDocument {
+        LogDocument(host: self.host, run: self.run, missing: self.missing, output: output)
+    }
 }
 
 /// Formats a log stream as plain text, with a separator line between runs.

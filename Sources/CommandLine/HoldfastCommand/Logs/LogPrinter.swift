@@ -134,23 +134,36 @@ struct LogPrinter: Sendable {
         RelativeTimeFormatter(zone: self.history.formatter.zone, now: Formatting.now)
     }
 
+    private func localize(timestamp: ArraySlice<UInt8>) -> [UInt8]? {
+        Timestamp.parse(String(decoding: timestamp, as: UTF8.self)).map {
+            Array((self.formatter.format($0, isAligned: true) + " ").utf8)
+        }
+    }
+
     private mutating func endLine() {
         if !self.isAtLineStart { self.write([0x0A]) }
     }
 
     private mutating func write(_ bytes: ArraySlice<UInt8>) {
+        guard !self.label.isEmpty || self.query.filter.hasTimestamps else {
+            self.isAtLineStart = bytes.last.map { $0 == 0x0A } ?? self.isAtLineStart
+            return Self.outputLock.withLock { _ in Output.write(Array(bytes)) }
+        }
         var (remaining, out) = (bytes, self.partialLine)
+        // All lines of one second have the same timestamp.
+        var stamp: (stored: ArraySlice<UInt8>, shown: [UInt8]?) = ([], nil)
         while !remaining.isEmpty {
             var line = remaining[
                 ..<(remaining.firstIndex(of: 0x0A).map { $0 + 1 } ?? remaining.endIndex)]
             remaining = remaining.dropFirst(line.count)
             if self.isAtLineStart { out += self.label.utf8 }
-            if self.isAtLineStart, self.query.filter.hasTimestamps,
-                let time = Timestamp.parse(
-                    String(decoding: line.prefix(Self.timestampBytes), as: UTF8.self))
-            {
-                out += (self.formatter.format(time, isAligned: true) + " ").utf8
-                line = line.dropFirst(Self.timestampBytes)
+            if self.isAtLineStart, self.query.filter.hasTimestamps {
+                let stored = line.prefix(Self.timestampBytes)
+                if stored != stamp.stored { stamp = (stored, self.localize(timestamp: stored)) }
+                if let shown = stamp.shown {
+                    out += shown
+                    line = line.dropFirst(Self.timestampBytes)
+                }
             }
             out += line
             self.isAtLineStart = line.last == 0x0A

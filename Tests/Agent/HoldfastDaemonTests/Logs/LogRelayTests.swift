@@ -151,7 +151,7 @@ struct LogRelayTests {
         _ = try pair.read(follow: false, consumesAll: true, fast) { isOver.withLock { $0 = true } }
         try pair.remoteLogs.wait { isOver.withLock { $0 } }
         #expect(fast.text == Self.text)
-        #expect((LogRelay.windowBytes...256 * 1024).contains(slow.count))
+        #expect((LogRelay.windowBytes...LogRelay.windowBytes + 224 * 1024).contains(slow.count))
         try pair.remoteLogs.loop.submit { handle.value.didConsume(1 << 30) }.wait()
         try pair.remoteLogs.wait { slow.count == fast.count }
         try pair.shutDown()

@@ -17,6 +17,7 @@ struct PermissionTests {
         "GET /v1/events", "GET /v1/events?since=1", "GET /v1/events?follow", "GET /v1/keys",
         "GET /v1/keys/k", "GET /v1/keys/k/runs", "GET /v1/deployments/1",
         "GET /v1/deployments/1/jobs", "GET /v1/keys/k/logs", "GET /v1/keys/k/logs?parts",
+        "GET /v1/keys/k/logs?frames",
         "GET /v1/timers", "GET /v1/audit", "GET /v1/keys/k/next", "GET /v1/keys/k/why?at=02:30",
         "GET /v1/keys/k/history",
         "GET /v1/sequences", "GET /v1/sequences/s", "GET /v1/sequences/s/map?number=1",

@@ -43,6 +43,27 @@ extension EndToEndTests.NetworkTests {
             }
         }
 
+        @Test("A log from a distant host needs few round trips", .timeLimit(.minutes(3)))
+        func distantLog() throws {
+            try Cluster.runFormed(Self.options) { cluster in
+                let job = "shell: seq -f %099g 50000; exec sleep 999, hosts: {require: {host: h1}}"
+                try cluster.apply("  web: {\(job)}\n")
+                let read =
+                    "test $(holdfast logs web -q -n 50000 --socket \(cluster.hosts[1].socket) | wc -c) = 5000000"
+                try cluster.retryUntilSuccess(read)
+                var seconds: [Double] = []
+                for delay in [0.001, 0.101] {
+                    try cluster.network.set { _, _ in LinkConditions(delay: delay...delay) }
+                    let start = MonotonicClock.now()
+                    try cluster.expectCommand(read)
+                    seconds.append(MonotonicClock.now() - start)
+                }
+                let trips = (seconds[1] - seconds[0]) / 0.2
+                print("figure: 5 MB of logs need \(Int(trips)) round trips")
+                #expect(trips < 40)
+            }
+        }
+
         @Test(
             "Every write to a key that three distant hosts share succeeds", .timeLimit(.minutes(3)))
         func sharedKey() throws {
