@@ -96,7 +96,7 @@ extension RunStateMachine {
     }
 
     mutating func recordReadinessCheck(_ task: RunTask, _ failure: RunStepFailure?) {
-        if let failure { return self.retryReadiness(failure) }
+        if let failure { return self.retryReadiness(failure, isCheap: task == .listenerCheck) }
         if task == .listenerCheck {
             self.readiness.isListening = true
         } else if self.readiness.awaitsHealth {
@@ -113,17 +113,20 @@ extension RunStateMachine {
         self.checkReadiness()
     }
 
-    mutating func retryReadiness(_ obstacle: RunStepFailure) {
+    mutating func retryReadiness(_ obstacle: RunStepFailure, isCheap: Bool = false) {
         self.readiness.obstacle = obstacle
-        self.readiness.nextCheck = self.nextPoll()
+        self.readiness.nextCheck = self.nextPoll(isCheap: isCheap)
     }
 
-    /// Returns the time of the next poll, which adds at most an eighth to the time already waited.
-    mutating func nextPoll() -> Duration {
+    /// Returns the time of the next poll, which adds at most an eighth to a long wait.
+    ///
+    /// A cheap poll, which the job does not notice, is repeated sooner at first, because a small server listens within a millisecond.
+    mutating func nextPoll(isCheap: Bool = false) -> Duration {
         let since = self.readiness.waitingSince ?? self.clock
         self.readiness.waitingSince = since
-        let delay = (self.clock - since).wholeNanoseconds / 8
-        return self.clock + min(max(.nanoseconds(delay), .milliseconds(10)), .milliseconds(500))
+        let waited = (self.clock - since).wholeNanoseconds
+        let shortest = isCheap ? min(max(waited / 2, 1_000_000), 10_000_000) : 10_000_000
+        return self.clock + min(.nanoseconds(max(waited / 8, shortest)), .milliseconds(500))
     }
 
     mutating func handleNotification(_ notification: SdNotifyMessage) {
