@@ -8,8 +8,8 @@ struct FastCommandLine {
     enum Command {
         case whereis(Key)
         case lock(Key, command: [String])
-        case get(Key)
-        case put(Key, value: String, replaces: Bool)
+        case get(Key, BucketName)
+        case put(Key, BucketName, value: String, replaces: Bool)
         case next(IDSequenceName)
     }
 
@@ -26,6 +26,7 @@ struct FastCommandLine {
         var rest = arguments[...]
         var (words, trailing): ([String], [String]?) = ([], nil)
         var (socket, replaces): (String?, Bool) = (nil, false)
+        var bucket: BucketName?
         while trailing == nil, let word = rest.popFirst() {
             // No option may separate the two words of a name such as `kv get`.
             let isInsideName = words.count == 1 && (words[0] == "kv" || words[0] == "seq")
@@ -33,6 +34,9 @@ struct FastCommandLine {
                 trailing = Array(rest)
             } else if word == "--socket", socket == nil, !isInsideName, let path = rest.popFirst() {
                 socket = path
+            } else if word == "--bucket", bucket == nil, words.count >= 2, words[0] == "kv" {
+                bucket = rest.popFirst().flatMap { Self.isOption($0) ? nil : try? BucketName($0) }
+                guard bucket != nil else { return nil }
             } else if word == "--replace", !replaces, words.count >= 2 {
                 replaces = true
             } else if Self.isOption(word) {
@@ -41,7 +45,9 @@ struct FastCommandLine {
                 words.append(word)
             }
         }
-        guard let command = Self.command(words, trailing: trailing, replaces: replaces),
+        guard
+            let command = Self.command(
+                words, trailing: trailing, in: bucket ?? .defaultBucket, replaces: replaces),
             let path = socket ?? Self.defaultSocket(), !Self.isOption(path),
             (1...Self.maxSocketPathBytes).contains(path.utf8.count)
         else { return nil }
@@ -50,8 +56,9 @@ struct FastCommandLine {
 
     private static func isOption(_ word: String) -> Bool { word.utf8.first == UInt8(ascii: "-") }
 
-    private static func command(_ words: [String], trailing: [String]?, replaces: Bool) -> Command?
-    {
+    private static func command(
+        _ words: [String], trailing: [String]?, in bucket: BucketName, replaces: Bool
+    ) -> Command? {
         guard words.count >= 2 else { return nil }
         let name = words.count == 2 ? words[0] : words[0] + " " + words[1]
         guard let key = try? Key(words[min(2, words.count - 1)]) else { return nil }
@@ -59,9 +66,9 @@ struct FastCommandLine {
         case ("whereis", 2, .none, false): return .whereis(key)
         case ("lock", 2, .some(let command), false) where !command.isEmpty:
             return .lock(key, command: command)
-        case ("kv get", 3, .none, false): return .get(key)
+        case ("kv get", 3, .none, false): return .get(key, bucket)
         case ("kv put", 4, .none, _) where words[3].utf8.count <= Self.maxValueBytes:
-            return .put(key, value: words[3], replaces: replaces)
+            return .put(key, bucket, value: words[3], replaces: replaces)
         case ("seq next", 3, .none, false): return (try? IDSequenceName(words[2])).map { .next($0) }
         default: return nil
         }

@@ -76,14 +76,14 @@ package struct FastPath {
         // A value must be escaped for a terminal.
         case .get where isatty(STDOUT_FILENO) == 1, .put where isatty(STDOUT_FILENO) == 1:
             return nil
-        case .get(let key):
-            output = self.call("GET", "/v1/kv/default/" + PercentEncoding.encode(key.text))?.value
-        case .put(let key, let value, let replaces):
+        case .get(let key, let bucket):
+            output = self.call("GET", Self.path(of: key, in: bucket))?.value
+        case .put(let key, let bucket, let value, let replaces):
             let body =
                 #"{"base64":""# + Base64.encode(Array(value.utf8))
                 + (replaces ? #"","replace":true}"# : #""}"#)
             let outcome = self.call(
-                "PUT", "/v1/kv/default/" + PercentEncoding.encode(key.text), body: body)
+                "PUT", Self.path(of: key, in: bucket), body: body)
             guard case .bool(true) = outcome?["won"] else { return nil }
             output = outcome?["entry"]?.value
         case .next(let name): output = self.next(name)
@@ -94,6 +94,10 @@ package struct FastPath {
             write(STDOUT_FILENO, output, output.count) == output.count
         else { return nil }
         return ExitStatusCode.success.rawValue
+    }
+
+    private static func path(of key: Key, in bucket: BucketName) -> String {
+        "/v1/kv/" + PercentEncoding.encode(bucket.text) + "/" + PercentEncoding.encode(key.text)
     }
 
     private mutating func call(_ method: String, _ target: String, body: String = "") -> JSON? {

@@ -66,6 +66,8 @@ struct FastPathTests {
         Case("--socket|S|kv|get|k", Self.entry),
         Case("kv|put|k|é\"\n", Self.won),
         Case("kv|put|--replace|k|", Self.won),
+        Case("kv|get|--bucket|b-1|k", Self.entry),
+        Case("kv|put|k|v|--replace|--bucket|b", Self.won),
         Case("seq|next|o/p", Self.number),
         Case(Self.script + "; exit 3", updates: #""state":"queued""#, Self.held, Self.released),
         Case(Self.script + "; kill $$", updates: Self.untracked, Self.released),
@@ -84,6 +86,8 @@ struct FastPathTests {
         Case("lock|k|--|/nonexistent", updates: Self.held, Self.released),
         Case("lock|k|--|/nonexistent/ssh|h", updates: Self.held, Self.released),
         Case("kv|--socket|S|get|k|--replace", Self.entry),
+        Case("kv|get|k|--bucket|.runs", Self.entry),
+        Case("whereis|k|--bucket|b", Self.job("running")),
     ]
 
     private static func run(_ program: String, _ test: Case, at server: CannedResponseServer) throws
