@@ -83,7 +83,7 @@ extension JobService {
             request.withRedactionPolicy { redaction in
                 let cancel = self.whereis(
                     request[.key], start: start, stale: request[.stale], wait: request[.wait],
-                    auditor: request.auditor
+                    seen: request[.seen], auditor: request.auditor
                 ) {
                     let result = $0.map(self.presenter(for: redaction))
                     request.reply(

@@ -42,9 +42,12 @@ final class JobService {
     @discardableResult
     func whereis(
         _ key: Key, start: Bool = false, stale: Bool = false, wait: Duration? = nil,
-        auditor: Auditor = .disabled,
+        seen: String? = nil, auditor: Auditor = .disabled,
         _ completion: @escaping ReplyHandler<KeyDocument>
     ) -> Cancellation {
+        if let seen, !start, !stale {
+            return self.nextState(of: key, after: seen, within: wait, completion)
+        }
         let completion = CancellableReply<KeyDocument> { [node = self.node] result in
             guard case .success(let document) = result else { return completion(result) }
             node.addHolderCommands(to: [document]) { completion(.success($0[0])) }
@@ -66,6 +69,24 @@ final class JobService {
             }
         }
         return completion.cancel
+    }
+
+    /// Replies with a key's state from a quorum, once its `progressMark` is not `seen` or the time is up.
+    private func nextState(
+        of key: Key, after seen: String, within timeout: Duration?,
+        _ completion: @escaping ReplyHandler<KeyDocument>
+    ) -> Cancellation {
+        let reply = CancellableReply(completion)
+        _ = self.whereis(key) { result in
+            guard (try? result.get())?.progressMark == seen else { return reply(result) }
+            // The cache only ends the wait, because it can be older than the answer that was seen.
+            self.waiters.wait(
+                for: key, within: timeout,
+                until: { self.waiters.describe(key, $0).progressMark != seen },
+                self.node.cache.keys[key]?.record, reply
+            ) { _ in _ = self.whereis(key) { reply($0) } }
+        }
+        return reply.cancel
     }
 
     /// Delays `body` while the key's holder has just disconnected, until that host sends a

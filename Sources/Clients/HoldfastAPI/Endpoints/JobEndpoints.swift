@@ -27,7 +27,7 @@ extension AnyEndpoint {
     package static let getKey = Endpoint(
         .get, "/v1/keys/{key}", permission: .read, grant: .lock,
         summary: "Get the state and location of a job or lock from a quorum.",
-        parameters: [.key, .start, .stale, .wait], response: .json(KeyDocument.self))
+        parameters: [.key, .start, .stale, .wait, .seen], response: .json(KeyDocument.self))
 
     package static let deleteJob = Endpoint(
         .delete, "/v1/keys/{key}", permission: .write,
@@ -190,6 +190,10 @@ extension AnyParameter {
     )
     package static let omitDefinitions = flag("brief", "Omit the job definitions.")
     package static let start = flag("start", "Start the job first if it is an on-demand job.")
+    package static let seen = text(
+        "seen",
+        "The `phase`, `token`, `pid`, `last.token` and `move.state` of an earlier answer, separated by commas. "
+            + "A wait then ends when one of them is different.")
     package static let signalName = text("signal", "The signal, such as `HUP`, `SIGHUP` or `1`.")
         .required(hint: "pass a signal, such as signal=HUP")
     package static let freezeDuration = duration(

@@ -375,6 +375,14 @@ public struct KeyDocument: Codable, Sendable {
     /// Whether the key is a stored template, which has no process of its own.
     package var isTemplate: Bool { self.instances != nil }
 
+    /// The value of the parameter `seen` that waits for the next state.
+    package var progressMark: String {
+        let fields: [(any CustomStringConvertible)?] = [
+            self.phase.rawValue, self.token, self.pid, self.last?.token, self.move?.state.rawValue,
+        ]
+        return fields.map { $0?.description ?? "" }.joined(separator: ",")
+    }
+
     /// The state for messages, followed by the phase if that differs, as in "failed (backoff)".
     ///
     /// A job that has a run is described by that run, as in "running (overdue)".

@@ -183,8 +183,7 @@ struct AlertTestCommand: ParsableCommand {
         var leftovers = LeftoverNotice()
         while ![.finished, .failed, .stopped].contains(document.phase), .now < deadline {
             leftovers.report(document, as: "'\(field)'")
-            usleep(100_000)
-            document = try client.wait { [key = document.key] in try await $0.describe(key) }
+            document = try client.nextState(after: document, within: deadline - .now)
         }
         return document
     }

@@ -26,7 +26,7 @@ struct DrainWatcher {
     ///
     /// - Throws: `CommandFailure` for the first failed move, once the others in progress have ended, or at the timeout.
     func wait() throws {
-        let blocked = try TerminalWaitNotice.during("the services to move") { try self.poll() }
+        let blocked = try TerminalWaitNotice.during("the services to move") { try self.watch() }
         for job in blocked.prefix(10) {
             Output.error(
                 TerminalSanitizer.sanitize(
@@ -38,8 +38,8 @@ struct DrainWatcher {
         }
     }
 
-    /// Polls until the wait is over, and returns the services that cannot move.
-    private func poll() throws -> [KeyDocument] {
+    /// Waits until the drain is over, and returns the services that cannot move.
+    private func watch() throws -> [KeyDocument] {
         var (watched, activeAt) = ([String: String](), ContinuousClock.now)
         var failed: KeyDocument?
         var work = AwaitedWork(
@@ -104,9 +104,12 @@ struct DrainWatcher {
             if hasTimedOut { throw self.timeout(remaining: remaining, moving: moving) }
             // Listing all keys is expensive in a large cluster.
             let pause = min(
-                max(.milliseconds(200), start.duration(to: .now) * 4),
-                CommandDeadline.remaining ?? .seconds(60), .seconds(60))
+                start.duration(to: .now) * 4, CommandDeadline.remaining ?? .seconds(60),
+                .seconds(60))
             usleep(useconds_t(pause.wholeNanoseconds / 1000))
+            // The drain cannot end before this key changes.
+            let awaited = keys.first { $0.key == (moving ?? remaining.first)?.key }
+            if awaited.flatMap({ try? self.client.nextState(after: $0) }) == nil { usleep(200_000) }
         }
     }
 

@@ -203,7 +203,8 @@ final class EachRunner: Sendable {
                             "see 'holdfast show \(shell: job.key)', and try again when it has ended",
                         exitStatus: .temporary)
                 }
-                usleep(250_000)
+                // The job may just have been deleted.
+                if (try? self.client.nextState(after: job)) == nil { usleep(50_000) }
             }
         }
     }

@@ -41,7 +41,8 @@ extension HoldfastClient {
     {
         try TerminalWaitNotice.during("\(key) to start", progress: self.progress(of: key)) {
             Result { () throws(APIFailure) in
-                try self.poll(key, above: token, StartTimeout(timeout, above: token), since: .now)
+                try self.awaitRun(
+                    of: key, above: token, StartTimeout(timeout, above: token), since: .now)
             }
         }.get()
     }
@@ -52,20 +53,22 @@ extension HoldfastClient {
     func waitForCurrentRun(_ key: Key, _ document: KeyDocument) throws(APIFailure) -> KeyDocument {
         let elapsed = StartTimeout.defaultLimit
         let timeout = StartTimeout(nil, above: document.last?.token ?? 0, elapsed: elapsed)
-        return try self.poll(key, above: 0, timeout, since: .now - elapsed)
+        return try self.awaitRun(of: key, above: 0, timeout, since: .now - elapsed)
     }
 
-    private func poll(
-        _ key: Key, above token: Token, _ timeout: StartTimeout,
+    private func awaitRun(
+        of key: Key, above token: Token, _ timeout: StartTimeout,
         since start: ContinuousClock.Instant
     ) throws(APIFailure) -> KeyDocument {
         var timeout = timeout
         var leftovers = LeftoverNotice()
+        var document: KeyDocument?
         while true {
             let result = Result { () throws(APIFailure) in
-                try self.wait { try await $0.describe(key.text, wait: .milliseconds(500)) }
+                guard let document else { return try self.send(EndpointRequest(.getKey, key.text)) }
+                return try self.nextState(after: document, within: .milliseconds(500))
             }
-            let document = try? result.get()
+            document = try? result.get()
             let isOver =
                 switch result {
                 // The job continues to start while the agent restarts.
@@ -78,7 +81,7 @@ extension HoldfastClient {
                 return try result.get()
             }
             leftovers.check(self) { document?.waitingFor ?? [] }
-            usleep(20_000)
+            if document == nil { usleep(20_000) }
         }
     }
 

@@ -77,7 +77,6 @@ private struct RequestedMove {
     private static let extensionLimit = Duration.seconds(3600)
     /// The longest time for which the extended wait continues while no host holds the key.
     private static let gapLimit = Duration.seconds(5)
-    private static let pollIntervalMicroseconds: useconds_t = 200_000
 
     let key: Key
     /// The new host, or `nil` for the best other one.
@@ -105,9 +104,9 @@ private struct RequestedMove {
         let time = try ApplyOptions.defaultMinHealthyTime()
         CommandDeadline.extend(toLeave: time)
         let end = ContinuousClock.now + time
+        var status = document
         while ContinuousClock.now < end {
-            usleep(100_000)
-            let status = try client.wait { try await $0.describe(document.key, stale: true) }
+            status = try client.nextState(after: status, within: end - .now)
             // A lost host or an operator's signal is no fault of the job.
             guard let run = status.last, run.token >= token, run.failed, run.interrupted != true,
                 run.afterSignal != true
@@ -134,9 +133,7 @@ private struct RequestedMove {
             !document.hasSettled(afterMoveOf: token, to: self.host),
             start.duration(to: .now) < Self.extensionLimit
         {
-            usleep(Self.pollIntervalMicroseconds)
-            document = try client.send(
-                EndpointRequest(.getKey, self.key.text).with(.wait, .seconds(1)))
+            document = try client.nextState(after: document)
             if document.token != nil { heldAt = .now }
         }
         return document

@@ -9,14 +9,13 @@ internal import Synchronization
 struct ManualRunWatcher {
     /// How long to keep asking while the agent or the quorum is unavailable.
     private static let outageTimeout = Duration.seconds(60)
-    private static let maximumPollInterval = Duration.milliseconds(200)
+    private static let retryDelayMicroseconds: useconds_t = 200_000
 
     private let key: Key
     private let client: HoldfastClient
     private let formatter: RelativeTimeFormatter
     /// The token of the last attempt whose output was shown.
     private var shownToken: Token?
-    private var pollInterval = Duration.milliseconds(5)
 
     init(_ key: Key, _ formatter: RelativeTimeFormatter, _ client: HoldfastClient) {
         (self.key, self.formatter, self.client) = (key, formatter, client)
@@ -26,8 +25,15 @@ struct ManualRunWatcher {
     mutating func outcome(ofRunAt time: String) throws(APIFailure) -> ScheduleTickDocument {
         var (answeredAt, state) = (ContinuousClock.now, "")
         let (key, client, formatter) = (self.key, self.client, self.formatter)
+        var job: KeyDocument?
         while true {
-            do {
+            do throws(APIFailure) {
+                // The job is read first, so that any later change of the run ends the next wait.
+                if let seen = job.take() {
+                    job = try client.nextState(after: seen)
+                } else {
+                    job = try client.send(EndpointRequest(.getKey, key.text))
+                }
                 let tick = try client.send(
                     EndpointRequest(.explainTick, key.text).with(.tickTime, time))
                 guard tick.isManual else {
@@ -46,10 +52,9 @@ struct ManualRunWatcher {
                 guard [.unavailable, .temporary].contains(error.exitStatus),
                     answeredAt.duration(to: .now) < Self.outageTimeout
                 else { break }
+                usleep(Self.retryDelayMicroseconds)
             }
             guard CommandDeadline.remaining != .zero else { break }
-            usleep(useconds_t(self.pollInterval / .microseconds(1)))
-            self.pollInterval = min(self.pollInterval * 2, Self.maximumPollInterval)
         }
         throw APIFailure(
             status: 504, summary: "stopped waiting for the run of '\(key)'", why: state,
@@ -62,13 +67,13 @@ struct ManualRunWatcher {
         guard let token = tick.token, tick.started != nil, tick.outcome != .failedToStart,
             token > self.shownToken ?? 0
         else { return }
-        // An attempt can begin and end between two polls.
+        // An attempt can begin and end between two reads.
         var filter = JobLogReadOptions(runs: (self.shownToken.map { $0 + 1 } ?? token)...token)
         if self.shownToken == nil, tick.attempts ?? 1 > 1, let time = Timestamp.parse(tick.tick) {
             (filter.runs, filter.since) = (0...token, time)
         }
         filter.followsUntilExit = tick.outcome == .running
-        (self.shownToken, self.pollInterval) = (token, .milliseconds(5))
+        self.shownToken = token
         let escaper = Mutex(OutputEscaper())
         do {
             try LogSelection(filter: filter).read(

@@ -120,10 +120,13 @@ struct RunNowCommand: ParsableCommand {
                 if !exchange(&isWaiting, with: true) {
                     Output.error("holdfast: waiting for the present run of '\(key)' to end")
                 }
+                var job = try? client.send(EndpointRequest(.getKey, key.text))
+                // A held tick refuses the run as well, although no run is in progress.
+                if job?.isBusy != true { usleep(200_000) }
                 repeat {
                     guard CommandDeadline.remaining != .zero else { throw error }
-                    usleep(200_000)
-                } while (try? client.send(EndpointRequest(.getKey, key.text)))?.isBusy == true
+                    job = job.flatMap { $0.isBusy ? try? client.nextState(after: $0) : nil }
+                } while job?.isBusy == true
             }
         }
     }

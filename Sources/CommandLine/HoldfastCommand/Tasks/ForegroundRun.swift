@@ -120,6 +120,7 @@ final class ForegroundRun: Sendable {
                 self.stream.withLock { $0 = stream }
             }
             let status = self.status
+            let alarms = self.alarms(status)
             if let failure = status.failure, status.isOwner != true { throw failure }
             if status.isOwner == false { try self.requireNoInput(input) }
             let isInterrupted =
@@ -143,11 +144,18 @@ final class ForegroundRun: Sendable {
                 }
                 self.hasAcceptedStop.store(true, ordering: .relaxed)
             }
-            usleep(UInt32(min(200_000, 2000 + elapsed.wholeNanoseconds / 10_000)))
             document = try self.withRetries {
-                try self.client.wait { try await $0.describe(self.key.text) }
+                try self.client.nextState(after: document) { self.alarms(self.status) != alarms }
             }
         }
+    }
+
+    /// Returns the local conditions whose change ends a wait for the agent.
+    private func alarms(_ status: AttachedStream.Status) -> [Bool] {
+        [
+            TerminationSignalRecorder.exitStatus != nil, self.isCanceled.load(ordering: .relaxed),
+            status.failure != nil, status.isOwner == false,
+        ]
     }
 
     private func checkDefinition(_ document: KeyDocument, _ job: JobDocument) throws {
