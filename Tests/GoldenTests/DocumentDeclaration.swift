@@ -41,6 +41,9 @@ struct DocumentDeclaration {
         // A property is stored even if it has a private setter or an observer.
         let text = text.replacingOccurrences(of: "public private(set) ", with: "public ")
             .replacingOccurrences(of: #" \{(\n +didSet)"#, with: "$1", options: .regularExpression)
+            // A log's output is stored as bytes, and encoded on demand.
+            .replacingOccurrences(
+                of: "var base64: String? {\n        get", with: "var base64: String?\n        get")
         for line in text.split(separator: "\n") {
             let code = line.drop { $0 == " " }
             if code.hasPrefix("///") {

@@ -81,14 +81,22 @@ extension JobService {
         router.handle(.getKey) { request in
             let start = request[.start] && request.permitChange()
             request.withRedactionPolicy { redaction in
-                let cancel = self.whereis(
-                    request[.key], start: start, stale: request[.stale], wait: request[.wait],
-                    seen: request[.seen], auditor: request.auditor
-                ) {
+                let mayRead = request.access.mayRead(request.peer)
+                let reply: ReplyHandler<KeyDocument> = {
                     let result = $0.map(self.presenter(for: redaction))
-                    request.reply(
-                        request.access.mayRead(request.peer) ? result : result.map(\.location))
+                    request.reply(mayRead ? result : result.map(\.location))
                 }
+                let cancel =
+                    if let seen = request[.seen], !start, !request[.stale] {
+                        self.nextState(
+                            of: request[.key], within: request[.wait],
+                            wasSeen: { (mayRead ? $0 : $0.location).progressMark == seen }, reply)
+                    } else {
+                        self.whereis(
+                            request[.key], start: start, stale: request[.stale],
+                            wait: request[.wait],
+                            auditor: request.auditor, reply)
+                    }
                 request.cancelOnDisconnect(cancel)
             }
         }

@@ -42,12 +42,9 @@ final class JobService {
     @discardableResult
     func whereis(
         _ key: Key, start: Bool = false, stale: Bool = false, wait: Duration? = nil,
-        seen: String? = nil, auditor: Auditor = .disabled,
+        auditor: Auditor = .disabled,
         _ completion: @escaping ReplyHandler<KeyDocument>
     ) -> Cancellation {
-        if let seen, !start, !stale {
-            return self.nextState(of: key, after: seen, within: wait, completion)
-        }
         let completion = CancellableReply<KeyDocument> { [node = self.node] result in
             guard case .success(let document) = result else { return completion(result) }
             node.addHolderCommands(to: [document]) { completion(.success($0[0])) }
@@ -71,18 +68,19 @@ final class JobService {
         return completion.cancel
     }
 
-    /// Replies with a key's state from a quorum, once its `progressMark` is not `seen` or the time is up.
-    private func nextState(
-        of key: Key, after seen: String, within timeout: Duration?,
+    /// Replies with a key's state from a quorum, once it is not the one that the client has seen or the time is up.
+    func nextState(
+        of key: Key, within timeout: Duration?, wasSeen: @escaping (KeyDocument) -> Bool,
         _ completion: @escaping ReplyHandler<KeyDocument>
     ) -> Cancellation {
         let reply = CancellableReply(completion)
         _ = self.whereis(key) { result in
-            guard (try? result.get())?.progressMark == seen else { return reply(result) }
+            guard case .success(let document) = result, wasSeen(document) else {
+                return reply(result)
+            }
             // The cache only ends the wait, because it can be older than the answer that was seen.
             self.waiters.wait(
-                for: key, within: timeout,
-                until: { self.waiters.describe(key, $0).progressMark != seen },
+                for: key, within: timeout, until: { !wasSeen(self.waiters.describe(key, $0)) },
                 self.node.cache.keys[key]?.record, reply
             ) { _ in _ = self.whereis(key) { reply($0) } }
         }

@@ -347,6 +347,8 @@ package final class LogCollector: Sendable {
             self.markGap(of: RunID(key: key.text, token: 0), adding: 0)
             let (lines, bytes) =
                 switch start {
+                // A reader of the whole log need not count its lines first.
+                case .lines(LogQuery.allLines): (Int.max, Int.max)
                 case .lines(let lines): (lines, Int.max)
                 case .currentRun: (Int.max, self.state.value.latestRuns[exact]?.byteCount ?? 0)
                 case .after: (Int.max, 0)
@@ -380,7 +382,7 @@ package final class LogCollector: Sendable {
 
     /// Resumes a reader.
     ///
-    /// It reads one step per loop iteration until its window is full or it has caught up.
+    /// It reads in bounded steps until its window is full or it has caught up.
     private func serve(_ key: ByteEqualString, _ id: UInt64) {
         guard let reader = self.state.value.readers[key]?[id], !reader.isReading else { return }
         self.readStep(key, id)
@@ -393,11 +395,13 @@ package final class LogCollector: Sendable {
         reader.isReading = reader.windowBytes > 0
         guard reader.isReading else { return }
         defer { self.statistics.recordProgress() }
-        switch reader.log.next(min(reader.windowBytes, Self.chunkBytes), written: file.writtenBytes)
-        {
+        let limit = min(reader.windowBytes, Self.chunkBytes)
+        switch reader.log.next(limit, written: file.writtenBytes) {
         case .read(let chunk):
             reader.windowBytes -= chunk.bytes.count
             reader.deliver(chunk)
+            // The window ends a series of full chunks, so they need no pause.
+            if chunk.bytes.count >= limit { return self.loop.execute { self.readStep(key, id) } }
         case .inProgress: break
         case .caughtUp where reader.missedBytes > 0, .finished where reader.missedBytes > 0:
             let notice = reader.log.skipNotice(

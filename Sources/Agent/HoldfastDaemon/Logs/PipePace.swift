@@ -3,11 +3,11 @@ import NIOCore
 /// Decides how long a pipe is left alone after a chunk, so that a steady trickle of lines is read in batches.
 ///
 /// Each chunk wakes several threads. A pause lets no more than `batchBytes` gather at the present rate, which is far less than
-/// a pipe holds, so it does not slow the job.
+/// the smallest pipe holds, so it does not slow the job.
 struct PipePace {
     private static let longestPause = TimeAmount.milliseconds(50)
     private static let shortestPause = TimeAmount.milliseconds(1)
-    private static let batchBytes: Int64 = 8 * 1024
+    private static let batchBytes: Int64 = 1024
     /// The number of chunks in quick succession that are read at once, such as the first lines of a run.
     private static let promptChunkCount = 8
 

@@ -27,12 +27,18 @@ extension HoldfastClient {
         runs: ClosedRange<FencingToken>? = nil, from time: String? = nil, timestamps: Bool = false,
         untilExit: Bool = false
     ) async throws(HoldfastError) -> Updates<LogDocument> {
-        let response = try await self.openStream(
-            EndpointRequest(.logFrames, key).with(.lines, lines).with(.followLogs, follow)
+        func request<Response>(_ endpoint: Endpoint<Void, Response>) -> EndpointRequest<Response> {
+            EndpointRequest(endpoint, key).with(.lines, lines).with(.followLogs, follow)
                 .with(.logHost, text: host).with(.run, runs?.lowerBound.rawValue)
                 .with(.throughRun, runs?.upperBound.rawValue).with(.logsFrom, text: time)
-                .with(.timestamps, timestamps).with(.wholeRun, untilExit))
-        return Updates(LogFrameReader(response: response))
+                .with(.timestamps, timestamps).with(.wholeRun, untilExit)
+        }
+        do throws(HoldfastError) {
+            return Updates(LogFrameReader(response: try await self.openStream(request(.logFrames))))
+        } catch  where error.code == .invalidRequest {
+            // An agent that has yet to be upgraded has no frames.
+            return try await self.stream(request(.logParts))
+        }
     }
 }
 

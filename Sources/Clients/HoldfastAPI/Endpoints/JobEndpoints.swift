@@ -193,7 +193,8 @@ extension AnyParameter {
     package static let seen = text(
         "seen",
         "The `phase`, `token`, `pid`, `last.token` and `move.state` of an earlier answer, separated by commas. "
-            + "A wait then ends when one of them is different.")
+            + "A wait then ends when one of them is different. It has no effect with `start` or `stale`."
+    )
     package static let signalName = text("signal", "The signal, such as `HUP`, `SIGHUP` or `1`.")
         .required(hint: "pass a signal, such as signal=HUP")
     package static let freezeDuration = duration(

@@ -68,6 +68,7 @@ struct PoolController: Controller {
     static var maxInFlight: Int { 32 }
     /// The time after which the entry of a pool without further moves is deleted.
     private static let retention = Duration.seconds(86_400)
+    private static let proofLifetime = Duration.seconds(30)
 
     /// The pools in which an instance may be waiting.
     private var activePools = SortedKeySet<Key>()
@@ -222,24 +223,29 @@ struct PoolController: Controller {
             // mutant c36ChangedSiblingIsAwaited: false
             let isWatched =
                 next.move == nil && Self.phase(of: record, beside: next.record) == .started
+            let readyTime = cache.readyTime(of: other.key, record, at: now)
             if isWatched || other.condition == .pending {
-                window.addUnproven(isReady: cache.readyTime(of: other.key, record, at: now) != nil)
+                window.addUnproven(isReady: readyTime != nil)
             }
-            if Self.proves(record, for: next) { window.hasProof = true }
+            if let readyTime, Self.proves(record, readyFor: readyTime, next) {
+                window.hasProof = true
+            }
         }
         return window
     }
 
     /// Returns whether a sibling works that the operation of `next` has stopped.
     ///
-    /// A rebalance has no identity in the records, and therefore awaits its own first move.
-    private static func proves(_ sibling: KeyRecord, for next: Waiter) -> Bool {
+    /// Only a drain names itself in its moves. Other moves count as one operation if they follow each other closely.
+    private static func proves(_ sibling: KeyRecord, readyFor time: Duration, _ next: Waiter)
+        -> Bool
+    {
         guard let move = next.move else {
             return sibling.hasProvenChange && sibling.fence == next.record.fence
                 && sibling.mark?.isRevert == next.record.mark?.isRevert
         }
         return sibling.hasProvenMove && sibling.move?.drain == move.drain
-            && (move.drain == nil || sibling.move?.origin == move.origin)
+            && (move.drain == nil ? time < Self.proofLifetime : sibling.move?.origin == move.origin)
     }
 
     private static func waiters(of key: Key, _ cache: ClusterCache) -> [Waiter] {

@@ -9,6 +9,8 @@ struct MovePace: Sendable {
 
     /// The number of services that the operation looks at.
     var serviceCount = 0
+    /// The number of instances in each pool, which only a rebalance knows.
+    var poolSizes: [Key: Int] = [:]
     /// The pools and single jobs of which the operation has moved a service that works.
     private var provenGroups: Set<Key> = []
 
@@ -19,7 +21,10 @@ struct MovePace: Sendable {
 
     /// Updates a move in flight from the record of its service.
     mutating func observe(_ record: KeyRecord, of key: Key, in watch: inout MoveWatch) {
-        watch.isReady = record.move?.number == watch.move.number && record.isReadyAfterMove
+        let host = record.holder?.session.host
+        watch.isReady =
+            record.move?.number == watch.move.number && record.isReadyAfterMove
+            && host != watch.move.origin
         if watch.isReady, record.hasProvenMove { self.provenGroups.insert(key.template ?? key) }
     }
 
@@ -30,20 +35,28 @@ struct MovePace: Sendable {
         guard inFlight.count >= self.concurrency else { return true }
         guard !self.provenGroups.isEmpty, inFlight.count(where: { !$1 }) < self.concurrency
         else { return false }
-        // `PoolController` limits the unproven instances of a pool by the size of the pool.
-        guard key.template == nil else { return true }
+        // `PoolController` limits the unproven instances of one pool by the size of that pool.
+        if let pool = key.template, self.provenGroups.contains(pool),
+            inFlight.keys.allSatisfy({ $0.template == pool })
+        {
+            return true
+        }
         var window = ObservationWindow(groupSize: self.serviceCount, hasProof: true)
-        for other in inFlight.keys where other.template == nil { window.addUnproven(isReady: true) }
+        for _ in inFlight { window.addUnproven(isReady: true) }
         return window.isOpen
     }
 
-    /// Returns whether a sibling in flight keeps the move of an instance from being proposed.
+    /// Returns whether the siblings in flight keep a rebalance from proposing the move of an instance.
+    ///
+    /// A move that waited for its turn would still get it after a sibling had failed.
     func awaitsSibling(_ key: Key, beside inFlight: [Key: Bool]) -> Bool {
         guard let pool = key.template else { return false }
-        let hasProof = self.provenGroups.contains(key.template ?? key)
-        return inFlight.contains { other, isReady in
-            other.template == pool && !(isReady && hasProof)
+        var window = ObservationWindow(
+            groupSize: self.poolSizes[pool] ?? 0, hasProof: self.provenGroups.contains(pool))
+        for (other, isReady) in inFlight where other.template == pool {
+            window.addUnproven(isReady: isReady)
         }
+        return !window.isOpen
     }
 }
 
@@ -52,7 +65,7 @@ struct MoveWatch: Sendable {
     let move: JobMove
     /// The monotonic time after which the move is no longer awaited.
     let deadlineNanoseconds: Int64
-    /// Whether the next run is ready, and only has to last for the minimum healthy time.
+    /// Whether the next run is ready on another host, and only has to last for the minimum healthy time.
     fileprivate(set) var isReady = false
 
     init(_ move: JobMove, _ record: KeyRecord, _ outbox: Outbox) {

@@ -55,6 +55,7 @@ extension Node {
             guard let holder = cached.record.holder, cached.record.countsAsLoad,
                 !self.isOver(holder.session), let spec = cached.record.job?.spec
             else { return true }
+            if let pool = key.template { rebalance.pace.poolSizes[pool, default: 0] += 1 }
             rebalance.plan.add(
                 ServiceRebalancePlan.Service(
                     key: key, host: holder.session.host, placement: spec.placement,
@@ -163,6 +164,14 @@ extension Node {
                 + "Balancing stopped (moves canceled: \(rebalance.pending.count))")
         // If one service cannot start on the destination, the others probably cannot either.
         rebalance.pending = []
+        for other in rebalance.inFlight.keys.sorted() {
+            guard let record = self.learner.keys[other]?.record, let move = record.move,
+                move.phase == .waiting, move.number == rebalance.inFlight[other]?.watch.move.number
+            else { continue }
+            self.propose(
+                move.advanced(to: .refused, because: "\(key) moved first, and failed"), of: other,
+                record)
+        }
         return nil
     }
 }

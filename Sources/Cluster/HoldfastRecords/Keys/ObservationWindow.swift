@@ -1,3 +1,5 @@
+import HoldfastCore
+
 /// The services of a group that were stopped on purpose and have yet to work again (C32).
 ///
 /// The first is watched alone. Once it works, the next may stop as soon as all others are ready, while at most a quarter of the

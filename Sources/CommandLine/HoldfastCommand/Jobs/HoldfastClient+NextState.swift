@@ -26,10 +26,13 @@ extension HoldfastClient {
         return try self.run { client in
             let answer = await withTaskGroup(of: KeyDocument?.self) { group in
                 group.addTask {
-                    if let answer = try? await client.call(request) { return answer }
-                    // The user's quota of waits may be used up.
-                    try? await Task.sleep(for: Self.interruptInterval)
-                    return nil
+                    let earliestRetry = ContinuousClock.now + Self.interruptInterval
+                    let answer = try? await client.call(request)
+                    // The agent does not wait if the user's quota of waits is used up, or if its cache lags.
+                    if answer?.progressMark ?? seen.progressMark == seen.progressMark {
+                        try? await Task.sleep(until: earliestRetry)
+                    }
+                    return answer
                 }
                 group.addTask {
                     while (try? await Task.sleep(for: Self.interruptInterval)) != nil,

@@ -13,7 +13,7 @@ struct MoveCommand: ParsableCommand {
         discussion: """
             The current run is stopped before the new run starts. The command waits until the new \
             run works or has failed. After a failure, a job that was ready returns. An instance of a \
-            template waits until its siblings work, and the last one that works does not move. A job that is waiting to restart, or has reached its \
+            template waits for its turn among its siblings, and the last one that works does not move. A job that is waiting to restart, or has reached its \
             restart limit, starts on the new host immediately.
 
             The move does not pin the job. After a later failure or failover, the job is placed as \

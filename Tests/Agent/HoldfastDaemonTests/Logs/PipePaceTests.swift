@@ -34,4 +34,15 @@ struct PipePaceTests {
     func neverFills(rate: Int64) {
         #expect(self.chunks(linesPerSecond: rate).allSatisfy { $0 <= 24 * 1024 })
     }
+
+    @Test("The pauses end when a job begins to fill its pipe, even the smallest one")
+    func smallPipe() {
+        var (pace, now) = (PipePace(), NIODeadline.uptimeNanoseconds(1_000_000_000))
+        var pause: TimeAmount?
+        for size in Array(repeating: 100, count: 20) + Array(repeating: 2049, count: 8) {
+            pause = pace.pause(afterChunkOf: size, at: now)
+            now = now + (pause ?? .zero) + .microseconds(100)
+        }
+        #expect(pause == nil)
+    }
 }

@@ -69,4 +69,35 @@ struct LargePoolTests {
         #expect(localCount() >= 3)
         #expect(self.scenario.simulation.violation == nil)
     }
+
+    @Test("A failure after the first move halts a rebalance, whose next move has no turn yet")
+    mutating func failingRebalance() throws {
+        func local() -> [Key] {
+            Jobs.largePool.filter { self.scenario.simulation.holder(of: $0) == 2 }
+        }
+        let names = self.scenario.simulation.names
+        // Half of the pool must move when the two hosts return.
+        for host in names[1...] {
+            self.scenario.simulation.request(.drain(host, HostRecord.Drain(until: nil)), on: 0)
+        }
+        self.scenario.simulation.run(for: .seconds(50))
+        self.scenario.simulation.request(.drain(names[2], nil), on: 0)
+        self.scenario.simulation.run(for: .seconds(3))
+        self.scenario.simulation.request(.rebalance(isDryRun: false), on: 0)
+        for _ in 0..<200 where local().count < 4 {
+            self.scenario.simulation.run(for: .milliseconds(100))
+        }
+        self.scenario.simulation.run(for: .seconds(1))
+        let tokens = Jobs.largePool.map { self.scenario.simulation.chosen($0)?.token }
+        let unproven = local().filter {
+            self.scenario.simulation.chosen($0)?.move?.phase == .started
+        }
+        try #require(unproven.count == 3)
+        self.scenario.simulation.endChild(of: unproven[0], code: 1)
+        self.scenario.simulation.run(for: .seconds(30))
+        let restarted = zip(Jobs.largePool, tokens).filter {
+            self.scenario.simulation.chosen($0)?.token != $1
+        }
+        #expect(restarted.map(\.0) == [unproven[0]])
+    }
 }

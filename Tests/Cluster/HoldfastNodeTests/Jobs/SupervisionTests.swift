@@ -224,6 +224,29 @@ struct SupervisionTests {
             keys.map { cluster.cachedRecord($0, on: self.a)?.move?.phase } == [.failed, .refused])
     }
 
+    @Test("C18: After the first move, a drain leaves at most a quarter of its services unproven")
+    func drainPace() throws {
+        var cluster = try TestCluster.serving()
+        let (host, keys) = (name("c"), (10..<22).map { key("s\($0)") })
+        for key in keys {
+            cluster.declare(key, preferring: host, waitsForReadiness: true)
+            cluster.report(key)
+        }
+        func movedCount() -> Int { keys.count { cluster.runners(of: $0) != [host] } }
+        _ = cluster.perform(.drain(host, HostRecord.Drain(until: nil)), at: name("a"))
+        cluster.run(for: .seconds(1))
+        cluster.report(keys[0])
+        #expect(movedCount() == 1)
+        cluster.run(for: ServiceCondition.minimumHealthyTime + .seconds(1))
+        for (index, count) in [(1, 3), (2, 4), (3, 4)] {
+            // Only one is down at a time.
+            #expect(movedCount() == index + 1)
+            cluster.report(keys[index])
+            cluster.run(for: .milliseconds(300))
+            #expect(movedCount() == count)
+        }
+    }
+
     @Test("C17: A drain keeps a service whose dependency is stopped, and says so")
     func drainWithStoppedDependency() throws {
         var cluster = try TestCluster.serving()
