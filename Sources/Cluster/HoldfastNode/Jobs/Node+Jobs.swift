@@ -18,6 +18,8 @@ extension Node {
     ///
     /// The threads of a ballot have real-time priority, and would preempt the loading program.
     private static let restartStatusDelay = Duration.milliseconds(10)
+    /// How long the process of a template's key stays unrecorded while it is not ready.
+    private static let keyStatusDelay = Duration.milliseconds(250)
     /// The maximum stored length of a launch failure's reason.
     ///
     /// A truncated character can expand to three bytes.
@@ -546,6 +548,8 @@ extension Node {
         }
         // C22: a short task ends before its start is worth a ballot.
         if record.task != nil { return TaskAttempt.shortDuration }
+        // C16: most keys become ready soon, and one ballot then records both.
+        if record.isTemplateKey, !status.isReady { return Self.keyStatusDelay }
         let isImmediateRestart =
             !record.isScheduled && record.delay == .zero
             && record.lastOutcome?.session == holder.session
