@@ -8,8 +8,8 @@ import HoldfastSessions
 ///     at the guard:   absent ─▶ attaching ─▶ waiting ─▶ granting ─▶ held ─▶ detaching ─▶ detached
 ///     in the record:  none ─▶ proposed ─▶ recorded ──────────────────────────────────▶ releasing
 ///
-/// An attempt attaches its process to the guard before it joins the lock's queue. A single-process
-/// lock does both at once. The queue entry is released only after the guard has detached the
+/// An attempt attaches its process to the guard while it joins the lock's queue, or first if it may be
+/// inside a local holder. The queue entry is released only after the guard has detached the
 /// process (C8). A nested attempt has no queue entry, and shares the token of its holder (C29).
 struct LockAttempt: Equatable, Sendable {
     /// The state of a lock attempt's process at the guard.

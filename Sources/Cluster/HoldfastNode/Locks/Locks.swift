@@ -168,9 +168,11 @@ struct Locks: Sendable {
         outbox.timers.set(.lockAttempt(nonce), dueNanoseconds: attempt.deadlineNanoseconds)
         let request = attempt.request
         outbox.add(.sendToGuard(.attachment(.attach(request.attachSpec(as: nonce)))))
-        // A single-process lock cannot be reentrant, so it needs a queue entry whatever the guard
+        // An attempt that cannot be inside a holder needs a queue entry whatever the guard
         // responds. The grant waits for both the attachment and the queue entry.
-        guard request.hold.isSingleProcess, !request.requiresCgroup else { return [] }
+        let mayBeNested =
+            !request.hold.isSingleProcess && self.attempts.nonces(for: request.key).count > 1
+        guard !mayBeNested, !request.requiresCgroup else { return [] }
         return self.acquire(nonce, view, &outbox)
     }
 

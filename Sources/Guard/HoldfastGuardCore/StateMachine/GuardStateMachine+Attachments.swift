@@ -251,7 +251,8 @@ extension GuardStateMachine {
     {
         guard let info = self.run(in: slot)?.attachment else { return [] }
         self.freeSlot(slot)
-        return [.release(slot: slot), .report(.attachment(.detached(info.nonce, detachReason)))]
+        // The ballot that frees the lock runs while the guard cleans up.
+        return [.report(.attachment(.detached(info.nonce, detachReason))), .release(slot: slot)]
     }
 
     /// The reports that list the attachments for a new agent, after the hello.
