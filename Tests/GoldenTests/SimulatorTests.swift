@@ -44,7 +44,7 @@ struct SimulatorTests {
         case .supervision: ([1], [\.hooksAndProbes, \.isolations])
         case .members: ([1, 3], [\.admissions, \.removals, \.reconfigurations])
         case .recovery: ([1, 3], [\.backups, \.recoveries, \.restores])
-        case .stores: ([1, 6], [\.recoveries, \.repairs])
+        case .stores: ([1, 2, 6], [\.recoveries, \.repairs])
         case .outages: ([1], [\.storeOutages, \.promisedRenewals, \.takeovers])
         case .distance: ([1, 3], [\.sharedWrites, \.largeWrites])
         case .clocks: ([1, 2], [\.wallClockSteps, \.agentCrashes])

@@ -130,7 +130,7 @@ struct RunnerBenchmark {
             throw BenchmarkError("only \(probeCount) probes arrived in three intervals")
         }
         let (memory, jobMemory) = (try Self.privateKB(runners), try Self.privateKB(jobs))
-        report.add("holdfast-run: private memory per job", memory, "KB", target: 300)
+        report.add("holdfast-run: private memory per job", memory, "KB", target: 250)
         report.add("the same, relative to sleep(1)", memory / jobMemory, "×")
         report.add("1,000 TCP probes every 10 s: CPU", share * 100, "% of a core", target: 2)
         report.add("the same, relative to one process", share / (try self.probeFloor()), "×")

@@ -54,6 +54,8 @@ extension EndToEndTests.NetworkTests {
                 var seconds: [Double] = []
                 for delay in [0.001, 0.101] {
                     try cluster.network.set { _, _ in LinkConditions(delay: delay...delay) }
+                    // TCP takes the longer delay for a loss at first.
+                    try cluster.expectCommand(read)
                     let start = MonotonicClock.now()
                     try cluster.expectCommand(read)
                     seconds.append(MonotonicClock.now() - start)
