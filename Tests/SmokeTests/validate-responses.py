@@ -127,6 +127,7 @@ def jobs():
     call("GET", "/v1/keys/{key}", "missing", status=404)
     call("GET", "/v1/keys/{key}/logs", "web", host="h1")
     next(call("GET", "/v1/keys/{key}/logs", "web", host="h1", parts=True))
+    call("GET", "/v1/keys/{key}/logs", "web", host="h1", frames=True)
     for action in ["restart", "stop", "start"]:
         call("POST", "/v1/keys/{key}/" + action, "web", wait=30)
     call("POST", "/v1/keys/{key}/move", "web", to="h1")
