@@ -6,6 +6,8 @@ struct MovePace: Sendable {
     /// The number of services for each one that may be down.
     private static let servicesPerMove = 20
     private static let maximumConcurrency = 32
+    /// The limit of unproven moves, each of which the lease loop examines in every step.
+    private static let maximumInFlight = 128
 
     /// The number of services that the operation looks at.
     var serviceCount = 0
@@ -33,7 +35,8 @@ struct MovePace: Sendable {
     /// Returns whether the move of `key` may start beside those in flight, which map to whether their next run is ready.
     func admits(_ key: Key, beside inFlight: [Key: Bool]) -> Bool {
         guard inFlight.count >= self.concurrency else { return true }
-        guard !self.provenGroups.isEmpty, inFlight.count(where: { !$1 }) < self.concurrency
+        guard !self.provenGroups.isEmpty, inFlight.count < Self.maximumInFlight,
+            inFlight.count(where: { !$1 }) < self.concurrency
         else { return false }
         // `PoolController` limits the unproven instances of one pool by the size of that pool.
         if let pool = key.template, self.provenGroups.contains(pool),
@@ -46,17 +49,18 @@ struct MovePace: Sendable {
         return window.isOpen
     }
 
-    /// Returns whether the siblings in flight keep a rebalance from proposing the move of an instance.
+    /// Returns the pools in which a rebalance may not propose another move yet.
     ///
     /// A move that waited for its turn would still get it after a sibling had failed.
-    func awaitsSibling(_ key: Key, beside inFlight: [Key: Bool]) -> Bool {
-        guard let pool = key.template else { return false }
-        var window = ObservationWindow(
-            groupSize: self.poolSizes[pool] ?? 0, hasProof: self.provenGroups.contains(pool))
-        for (other, isReady) in inFlight where other.template == pool {
-            window.addUnproven(isReady: isReady)
+    func busyPools(among inFlight: [Key: Bool]) -> Set<Key> {
+        var windows: [Key: ObservationWindow] = [:]
+        for (key, isReady) in inFlight {
+            guard let pool = key.template else { continue }
+            let empty = ObservationWindow(
+                groupSize: self.poolSizes[pool] ?? 0, hasProof: self.provenGroups.contains(pool))
+            windows[pool, default: empty].addUnproven(isReady: isReady)
         }
-        return !window.isOpen
+        return Set(windows.filter { !$0.value.isOpen }.keys)
     }
 }
 

@@ -78,8 +78,9 @@ extension Node {
         }
         while self.quorumHistory.isAvailable {
             let (pace, inFlight) = (rebalance.pace, rebalance.inFlight.mapValues(\.watch.isReady))
+            let busyPools = pace.busyPools(among: inFlight)
             let index = rebalance.pending.suffix(self.settings.stepLimit).lastIndex {
-                !pace.awaitsSibling($0.key, beside: inFlight)
+                $0.key.template.map(busyPools.contains) != true
             }
             guard let index, pace.admits(rebalance.pending[index].key, beside: inFlight),
                 !self.awaits(rebalance.pending[index].to, &rebalance)
