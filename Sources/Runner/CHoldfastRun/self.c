@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <malloc.h>
 #include <sched.h>
 #include <signal.h>
 #include <stdio.h>
@@ -21,6 +22,15 @@
 static int result_of(long result) { return result < 0 ? -errno : (int)result; }
 
 pid_t holdfast_run_fork(void) { return result_of(fork()); }
+
+void holdfast_run_release_unused_memory(void) {
+    malloc_trim(0);
+    /* The margin holds this function's frame, the red zone and the call. */
+    enum { margin = 1024, depth = 65536 };
+    uintptr_t page = (uintptr_t)getpagesize();
+    uintptr_t end = ((uintptr_t)__builtin_frame_address(0) - margin) / page * page;
+    madvise((void *)(end - depth), depth, MADV_DONTNEED);
+}
 
 int holdfast_run_pipe(int ends[2]) {
     if (pipe2(ends, O_CLOEXEC) < 0) return -errno;

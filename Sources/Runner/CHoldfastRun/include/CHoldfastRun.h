@@ -14,6 +14,8 @@
 
 /* Calls fork(2). The caller must have only one thread. */
 pid_t holdfast_run_fork(void);
+/* Returns the free pages of the heap and of the stack to the kernel. */
+void holdfast_run_release_unused_memory(void);
 /* Creates a pipe whose read end does not block. */
 int holdfast_run_pipe(int ends[2]);
 
