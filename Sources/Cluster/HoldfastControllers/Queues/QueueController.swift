@@ -54,6 +54,7 @@ package struct QueueController: Controller {
     private static let batchInterval = Duration.milliseconds(30)
 
     private var dispatchers: [Key: QueueDispatcher] = [:]
+    private var bursts: [Key: TaskBurst] = [:]
     /// The queues that have tasks but for which a quorum read found no definition.
     private var undeclared: Set<Key> = []
     /// The queues whose definition is being read.
@@ -73,6 +74,9 @@ package struct QueueController: Controller {
 
     var interval: Duration? {
         guard self.hasTasks else { return nil }
+        if self.bursts.values.contains(where: \.isCollecting) {
+            return .milliseconds(TaskBurst.pauseMilliseconds)
+        }
         let isUrgent = !self.stagingQueues.isEmpty || self.isPermitImminent
         return isUrgent ? Self.batchInterval : Self.interval
     }
@@ -114,6 +118,7 @@ package struct QueueController: Controller {
     /// Discards the dispatchers, because another host now dispatches the queues.
     package mutating func standBy() {
         (self.dispatchers, self.stagingQueues, self.isPermitImminent) = ([:], [], false)
+        self.bursts = [:]
     }
 
     /// Returns the next operations of all queues, ordered by queue name.
@@ -125,6 +130,10 @@ package struct QueueController: Controller {
     package mutating func operations(_ cache: CachedState, at now: WallTime) -> [Operation] {
         let queues = cache.tasks.filter { !$0.value.isIdle && !cache.isUnreadable(.key($0.key)) }
         self.dispatchers = self.dispatchers.filter { queues[$0.key] != nil }
+        self.bursts = self.bursts.filter { cache.tasks[$0.key] != nil }
+        for name in self.bursts.keys where queues[name] == nil {
+            self.bursts[name]?.didBecomeIdle()
+        }
         self.undeclared = self.undeclared.filter { queues[$0] != nil }
         var operations: [Operation] = []
         for (name, index) in queues.sorted(by: { $0.key < $1.key }) {
@@ -136,6 +145,7 @@ package struct QueueController: Controller {
                 }
                 continue
             }
+            if self.collectsBurst(of: name, index, at: now) { continue }
             var queue = QueueDispatcher.Snapshot(
                 queue: record?.job, index: index,
                 hosts: cache.hosts(record?.job?.spec.placement ?? Placement()), entry: cache.entry,
@@ -153,6 +163,15 @@ package struct QueueController: Controller {
             .milliseconds($0.milliseconds - now.milliseconds) < Self.interval
         }
         return operations
+    }
+
+    private mutating func collectsBurst(of name: Key, _ index: TaskIndex, at now: WallTime) -> Bool
+    {
+        // A queue with staged tasks already works in rounds.
+        self.bursts[name, default: TaskBurst()].observe(
+            unfinishedCount: index.waitingCount + index.assigned.count,
+            isBusy: !index.assigned.isEmpty && !self.stagingQueues.contains(name), at: now)
+        return self.bursts[name]?.isCollecting == true
     }
 
     private static func request(_ step: QueueDispatcher.Step, at now: WallTime) -> NodeRequest {
