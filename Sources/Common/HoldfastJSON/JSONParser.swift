@@ -180,9 +180,13 @@ struct JSONParser {
     private mutating func parseString() throws(ParseError) -> String {
         try self.expect("\"")
         let start = self.index
-        while let byte = self.currentByte, byte >= 0x20, byte != UInt8(ascii: "\\") {
+        self.index = self.bytes.withUnsafeBufferPointer { bytes in
+            bytes[start...].firstIndex {
+                $0 < 0x20 || $0 == UInt8(ascii: "\\") || $0 == UInt8(ascii: "\"")
+            } ?? bytes.count
+        }
+        if self.currentByte == UInt8(ascii: "\"") {
             self.index += 1
-            guard byte == UInt8(ascii: "\"") else { continue }
             return try self.decodeUTF8(self.bytes[start..<self.index - 1])
         }
         return try self.parseEscapedString(after: self.bytes[start..<self.index])
@@ -206,7 +210,7 @@ struct JSONParser {
 
     private func decodeUTF8(_ bytes: ArraySlice<UInt8>) throws(ParseError) -> String {
         // Validation costs far more than this check, and most strings are ASCII.
-        if bytes.allSatisfy({ $0 < 0x80 }) { return String(decoding: bytes, as: UTF8.self) }
+        if bytes.reduce(0, |) < 0x80 { return String(decoding: bytes, as: UTF8.self) }
         guard let text = String(validating: bytes, as: UTF8.self) else {
             throw .invalidUTF8
         }

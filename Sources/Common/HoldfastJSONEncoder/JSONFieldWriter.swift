@@ -19,13 +19,14 @@ package struct JSONFieldWriter {
     }
 
     package mutating func write(_ name: StaticString, _ text: String?) {
-        guard let text else { return }
-        guard text.utf8.allSatisfy({ 0x20..<0x7F ~= $0 }) else {
+        guard var text else { return }
+        guard text.withUTF8({ $0.count { !(0x20..<0x7F ~= $0) } }) == 0 else {
             return self.write(name, encoding: text)
         }
         self.begin(name)
         self.bytes.append(UInt8(ascii: "\""))
-        if text.utf8.contains(where: Self.needsEscape) {
+        // Unlike a search, a count is vectorized.
+        if text.withUTF8({ $0.count(where: Self.needsEscape) }) > 0 {
             for byte in text.utf8 {
                 if Self.needsEscape(byte) { self.bytes.append(UInt8(ascii: "\\")) }
                 self.bytes.append(byte)
