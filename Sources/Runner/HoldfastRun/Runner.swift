@@ -98,7 +98,10 @@ final class Runner {
             if let due = self.attachment?.nextWakeUp { wakeUp = min(wakeUp ?? due, due) }
             let remaining = wakeUp.map { ($0 - Self.now).wholeNanoseconds }
             let timeout = remaining.map { Int32(clamping: (max(0, $0) + 999_999) / 1_000_000) }
-            if timeout ?? .max >= 1000 { holdfast_run_release_unused_memory() }
+            // An attached run has no deadline while it moves data.
+            if timeout ?? .max >= 1000, self.attachment == nil {
+                holdfast_run_release_unused_memory()
+            }
             // One event at a time, because handling it may close the descriptor of the next.
             let count = holdfast_epoll_wait(self.epoll, &event, 1, timeout ?? -1)
             if count == -EINTR {

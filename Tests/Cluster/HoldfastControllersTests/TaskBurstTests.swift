@@ -6,10 +6,10 @@ import Testing
 @Suite("C22: Bursts of new tasks")
 struct TaskBurstTests {
     /// Returns whether the round is delayed at each look, which has a time and the number of unfinished tasks.
-    private func delays(_ looks: [(Int64, Int)], isBusy: Bool = true) -> [Bool] {
+    private func delays(_ looks: [(Int64, Int)], mayWait: Bool = true) -> [Bool] {
         var burst = TaskBurst()
         return looks.map { time, count in
-            burst.observe(unfinishedCount: count, isBusy: isBusy, at: WallTime(milliseconds: time))
+            burst.observe(unfinishedCount: count, mayWait: mayWait, at: WallTime(milliseconds: time))
             return burst.isCollecting
         }
     }
@@ -17,7 +17,7 @@ struct TaskBurstTests {
     @Test("A task that arrives alone, or at an idle queue, does not wait")
     func single() {
         #expect(self.delays([(0, 1), (40, 2), (80, 3)]) == [false, false, false])
-        #expect(self.delays([(0, 1), (1, 2)], isBusy: false) == [false, false])
+        #expect(self.delays([(0, 1), (1, 2)], mayWait: false) == [false, false])
     }
 
     @Test("A pause ends a burst, and so does a clock that moves backward")

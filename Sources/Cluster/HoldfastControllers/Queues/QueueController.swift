@@ -145,7 +145,7 @@ package struct QueueController: Controller {
                 }
                 continue
             }
-            if self.collectsBurst(of: name, index, at: now) { continue }
+            if self.collectsBurst(of: name, record?.job?.spec.queue, index, at: now) { continue }
             var queue = QueueDispatcher.Snapshot(
                 queue: record?.job, index: index,
                 hosts: cache.hosts(record?.job?.spec.placement ?? Placement()), entry: cache.entry,
@@ -165,12 +165,16 @@ package struct QueueController: Controller {
         return operations
     }
 
-    private mutating func collectsBurst(of name: Key, _ index: TaskIndex, at now: WallTime) -> Bool
-    {
-        // A queue with staged tasks already works in rounds.
+    private mutating func collectsBurst(
+        of name: Key, _ policy: QueuePolicy?, _ index: TaskIndex, at now: WallTime
+    ) -> Bool {
+        // A queue with staged tasks already works in rounds. A rate limit or a backlog needs every round.
+        let mayWait =
+            !index.assigned.isEmpty && !self.stagingQueues.contains(name)
+            && policy?.rateLimit == nil && index.waitingCount <= Int(policy?.concurrency ?? 0)
         self.bursts[name, default: TaskBurst()].observe(
-            unfinishedCount: index.waitingCount + index.assigned.count,
-            isBusy: !index.assigned.isEmpty && !self.stagingQueues.contains(name), at: now)
+            unfinishedCount: index.dependencies.count + index.waitingCount + index.assigned.count,
+            mayWait: mayWait, at: now)
         return self.bursts[name]?.isCollecting == true
     }
 

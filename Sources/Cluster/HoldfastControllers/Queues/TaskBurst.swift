@@ -6,7 +6,7 @@ import HoldfastCore
 struct TaskBurst {
     /// The pause after which a burst has ended.
     static let pauseMilliseconds: Int64 = 8
-    /// The longest time for which a task waits.
+    /// The age at which a burst ends in any case.
     private static let limitMilliseconds: Int64 = 30
     /// How long nothing is collected after several bursts in a row have ended with a pause.
     ///
@@ -25,14 +25,14 @@ struct TaskBurst {
 
     mutating func didBecomeIdle() { (self.unfinishedCount, self.start) = (0, nil) }
 
-    /// Notes the number of the queue's unfinished tasks, and whether any of them has a slot.
-    mutating func observe(unfinishedCount: Int, isBusy: Bool, at now: WallTime) {
+    /// Notes the number of the queue's unfinished tasks, and whether a burst may begin.
+    mutating func observe(unfinishedCount: Int, mayWait: Bool, at now: WallTime) {
         // The cluster time can move backward.
         func isRecent(_ time: WallTime?, _ limit: Int64) -> Bool {
             time.map { (0..<limit).contains(now.milliseconds - $0.milliseconds) } ?? false
         }
         if unfinishedCount > exchange(&self.unfinishedCount, with: unfinishedCount) {
-            if isBusy, isRecent(self.lastArrival, Self.limitMilliseconds),
+            if mayWait, isRecent(self.lastArrival, Self.limitMilliseconds),
                 !isRecent(self.restStart, Self.restMilliseconds)
             {
                 self.start = self.start ?? now

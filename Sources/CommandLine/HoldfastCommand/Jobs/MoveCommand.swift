@@ -107,9 +107,12 @@ private struct RequestedMove {
         var status = document
         while ContinuousClock.now < end {
             // The job has moved, so a quorum that is away for a moment must not fail the command.
-            status =
-                try (try? client.nextState(after: status, within: end - .now))
-                ?? client.wait { try await $0.describe(document.key, stale: true) }
+            if let next = try? client.nextState(after: status, within: end - .now) {
+                status = next
+            } else {
+                CommandDeadline.extend(toLeave: .zero)
+                status = try client.wait { try await $0.describe(document.key, stale: true) }
+            }
             // A lost host or an operator's signal is no fault of the job.
             guard let run = status.last, run.token >= token, run.failed, run.interrupted != true,
                 run.afterSignal != true
