@@ -27,11 +27,14 @@ extension SmokeTests {
         }
     }
 
-    @Test("A wait for a key's next state ends with a change, also one from before the request")
-    func nextState() throws {
-        try Cluster.runFormed(.init(leaseSeconds: 10)) { cluster in
+    @Test(
+        "A wait for a key's next state ends with a change, also one from before the request",
+        arguments: [3, 4])
+    func nextState(size: Int) throws {
+        try Cluster.runFormed(.init(size: size, leaseSeconds: 10)) { cluster in
             try cluster.expectCommand("holdfast run web -- sleep 999")
-            let client = cluster.hosts[1].api
+            // A fourth host does not vote.
+            let client = cluster.hosts[size - 1].api
             let running = try client.send(EndpointRequest(.getKey, "web").with(.wait, .seconds(60)))
             let request = EndpointRequest(.getKey, "web").with(.seen, running.progressMark)
             #expect(try client.send(request.with(.wait, .milliseconds(200))).pid == running.pid)

@@ -14,7 +14,7 @@ struct MovePace: Sendable {
     /// The number of instances in each pool, which only a rebalance knows.
     var poolSizes: [Key: Int] = [:]
     /// The pools and single jobs of which the operation has moved a service that works.
-    private var provenGroups: Set<Key> = []
+    private(set) var provenGroups: Set<Key> = []
 
     /// The number of moves that may wait for a ready run at once.
     var concurrency: Int {

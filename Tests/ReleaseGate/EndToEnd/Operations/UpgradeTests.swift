@@ -42,6 +42,7 @@ extension EndToEndTests {
                     }
                     try Self.checkWrites(step, cluster)
                     try Self.checkConnections(step, cluster)
+                    try Self.checkLogs(cluster)
                     try load.waitForProgress(after: step)
                 }
                 try check("start")
@@ -84,6 +85,13 @@ extension EndToEndTests {
                     "\(Release.link(of: reader))/holdfast kv get \(key)", at: reader,
                     prints: "written")
             }
+        }
+
+        /// Reads a log with the installed CLI of its host, whose agent may be of the other release.
+        private static func checkLogs(_ cluster: Cluster) throws {
+            let host = cluster.hosts[0]
+            try cluster.retryUntilSuccess(
+                "\(Release.link(of: host))/holdfast logs greeter | grep -x hello", at: host)
         }
 
         /// Starts a key from each host, and reaches it and a job's socket from every host.
@@ -142,6 +150,7 @@ extension EndToEndTests.UpgradeTests {
                 version: 1
                 jobs:
                   web: {command: \(service)}
+                  greeter: {shell: echo hello; exec sleep 999, hosts: {require: {host: h1}}}
                   tick: {shell: printenv HOLDFAST_TICK >>$PWD/ticks, schedule: {every: 1s}}
                   echo: {shell: 'exec socat UNIX-LISTEN:echo.sock,fork,unlink-early,mode=666 "EXEC:sh echo"', directory: $PWD, socket: {path: echo.sock}}
                   echo@:

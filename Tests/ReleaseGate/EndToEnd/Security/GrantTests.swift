@@ -1,3 +1,4 @@
+import HoldfastAPI
 import TestSupport
 import Testing
 
@@ -21,7 +22,7 @@ extension EndToEndTests {
                 let access = """
                     {others: nothing, grants: [{group: sys, queues: [mail]}, {user: nobody, \
                     buckets: {config: read, app-*: write}, queues: [mail, free, root], \
-                    locks: ['*'], sequences: [orders]}]}
+                    jobs: [web@*], locks: ['*'], sequences: [orders]}]}
                     """
                 for host in cluster.hosts { try host.configure("access", access) }
                 try cluster.start()
@@ -55,6 +56,20 @@ extension EndToEndTests {
                     try check("app \(command)", 77, "{user: nobody, \(grant)}")
                 }
                 try check("other lock l -- true", 77, "{user: 4321, locks: [l]}")
+            }
+        }
+
+        @Test("A wait for the next state lasts, although a grant shows only the location")
+        func waits() throws {
+            try self.withCluster { cluster, check in
+                try cluster.apply("  web@: {command: [sleep, '999'], instances: 1}")
+                try check("holdfast start web@1", 0, "")
+                let url = "--unix-socket $HOLDFAST_SOCKET http://h/v1/keys/web@1"
+                let curl = "setpriv --reuid 65534 --regid 65534 --clear-groups curl -fs"
+                let mark = try cluster.waitUntilRunning("web@1").progressMark
+                let wait = "\(curl) -G -d wait=3600 --data-urlencode 'seen=\(mark)' \(url)"
+                try check("holdfast whereis web@1 && \(wait) --max-time 2", 28, "")
+                try check("\(wait) & sleep 0.5; holdfast restart web@1 && wait $!", 0, "")
             }
         }
 
