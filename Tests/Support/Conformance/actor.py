@@ -175,6 +175,18 @@ def remove(key: str) -> None:
     say("removed")
 
 
+def repeat(verb: str, rounds: str, size: str) -> None:
+    value = b"v" * int(size)
+    for _ in range(int(rounds)):
+        if verb == "put":
+            client.put("app", "repeated", value)
+        elif verb == "get":
+            client.get("app", "repeated")
+        else:
+            with client.lock("repeated"):
+                pass
+
+
 def job() -> None:
     run = holdfast.current_job()
     assert run

@@ -19,6 +19,7 @@ import Testing
 ///   `tally TEMPLATE TRACE FILE` connects to four keys of the template
 ///   until the file exists, and logs each answer.
 /// - `effects NAME TRACE FILE` adds tasks until the file exists, and logs the argument and the outcome of each.
+/// - `repeat VERB COUNT SIZE` repeats `put`, `get` or `lock` for the benchmark.
 /// - `states` prints the values under `s/`, and the states of their watch.
 /// - `values`, `basics`, `watch`, `lead VALUE FILE`, `observe`, `task ARGUMENT` and `job` use the other
 ///   functions of a client.

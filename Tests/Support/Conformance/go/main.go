@@ -10,6 +10,7 @@ import (
 	"math/rand"
 	"os"
 	"os/exec"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -234,6 +235,19 @@ func job() {
 	fmt.Println("found", run.Token)
 }
 
+func repeat(verb string, rounds int, value []byte) {
+	for ; rounds > 0; rounds-- {
+		switch verb {
+		case "put":
+			must(client.Put(ctx, "app", "repeated", value))
+		case "get":
+			must(client.Get(ctx, "app", "repeated"))
+		default:
+			check(must(client.Lock(ctx, "repeated")).Unlock())
+		}
+	}
+}
+
 func main() {
 	election := client.Election("app", "leader")
 	switch words := os.Args[2:]; os.Args[1] {
@@ -275,6 +289,8 @@ func main() {
 		if must(client.Stop(ctx, words[0])) && must(client.DeleteJob(ctx, words[0])) {
 			fmt.Println("removed")
 		}
+	case "repeat":
+		repeat(words[0], must(strconv.Atoi(words[1])), bytes.Repeat([]byte("v"), must(strconv.Atoi(words[2]))))
 	case "job":
 		job()
 	}

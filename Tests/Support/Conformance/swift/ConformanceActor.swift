@@ -19,6 +19,9 @@ enum ConformanceActor {
                 Self.say(try await Self.ask(words[0]).map { "answer \($0)" } ?? "error Reset")
             case "tally": try await Self.tally(words[0], trace: words[1], stopFile: words[2])
             case "effects": try await Self.effects(words[0], trace: words[1], stopFile: words[2])
+            case "repeat":
+                let value = [UInt8](repeating: 0x76, count: Int(words[2]) ?? 0)
+                for _ in 0..<(Int(words[1]) ?? 0) { try await Self.call(words[0], value) }
             case "remove":
                 guard try await Self.client.stop(words[0]).host == nil else { break }
                 try await Self.client.deleteJob(words[0])
@@ -50,6 +53,14 @@ enum ConformanceActor {
 
     private static func say(_ text: String, to file: Int32 = STDOUT_FILENO) {
         _ = write(file, text + "\n", text.utf8.count + 1)
+    }
+
+    private static func call(_ verb: String, _ value: [UInt8]) async throws {
+        switch verb {
+        case "put": _ = try await Self.client.put("repeated", value, in: "app", condition: .always)
+        case "get": _ = try await Self.client.get("repeated", in: "app")
+        default: try await Self.client.withLock("repeated") { _ in }
+        }
     }
 
     private static func run(_ key: String, program: String, field: String, wait: Duration)
