@@ -11,7 +11,7 @@ internal import SystemPackage
 struct UICommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "ui",
-        abstract: "Serve the dashboard on this machine, with your rights and with buttons.",
+        abstract: "Serve the dashboard on this machine, with your rights.",
         discussion: """
             Prints a URL on 127.0.0.1 and serves the dashboard until you press Ctrl-C. The URL \
             works once, within 10 minutes, and logs in the browser that opens it.
