@@ -5,7 +5,7 @@ internal import HoldfastCore
 package struct ErrorDocument: Codable, Hashable, Sendable {
     /// The kind of the error, for programs.
     ///
-    /// `Sources/Documentation/reference/api.md` lists the codes. Hosts of 1.0.0-rc2 send none.
+    /// `Sources/Documentation/reference/api.md` lists the codes.
     package var code: String?
     /// A description of what failed.
     package var message: String

@@ -20,7 +20,7 @@ struct StoredTemplateTests {
         let jobs = file.jobs.map { (key: $0.key, spec: $0.spec) }
         #expect(file.warnings.isEmpty && jobs.map(\.spec.maxInstances) == [9, nil, nil])
         #expect(
-            jobs.allSatisfy { $0.spec.port?.hasListener == false && $0.spec.newestSetting != nil })
+            jobs.allSatisfy { $0.spec.port?.hasListener == false })
         let again = try JobsFile.parse(text: JobsFile.serialize(jobs), file: "f")
         #expect(again.jobs.map(\.spec) == jobs.map(\.spec))
         for job in jobs { #expect(try JobDocument(job.spec).spec() == job.spec) }

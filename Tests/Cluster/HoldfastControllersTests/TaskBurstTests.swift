@@ -9,7 +9,8 @@ struct TaskBurstTests {
     private func delays(_ looks: [(Int64, Int)], mayWait: Bool = true) -> [Bool] {
         var burst = TaskBurst()
         return looks.map { time, count in
-            burst.observe(unfinishedCount: count, mayWait: mayWait, at: WallTime(milliseconds: time))
+            burst.observe(
+                unfinishedCount: count, mayWait: mayWait, at: WallTime(milliseconds: time))
             return burst.isCollecting
         }
     }

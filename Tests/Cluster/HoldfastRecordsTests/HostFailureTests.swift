@@ -173,19 +173,17 @@ struct HostFailureTests {
         #expect(job.record.shouldRun)
     }
 
-    @Test("C23: An idle job stops only the run that was idle, and starts again")
+    @Test("C23: An idle job starts again for a client, or with a new definition")
     func idleJobStartsAgain() throws {
         var job = Job { $0.start = .onDemand }
-        (job.record.job!.isWanted, job.record.token) = (true, 8)
+        (job.record.job!.isWanted, job.record.token) = (false, 8)
         func apply(_ change: AutomaticJobChange) -> Bool {
             job.apply(.automatic(change, request: Fixture.nonce(3), at: Fixture.time(0)))
             return job.record.shouldRun
         }
-        #expect(apply(.stopIdle(7)))
-        #expect(!apply(.stopIdle(8)))
         #expect(!apply(.restart))
         #expect(apply(.startForConnection))
-        #expect(!apply(.stopIdle(8)))
+        job.record.job!.isWanted = false
         var spec = try #require(job.record.job?.spec)
         spec.start = .automatic
         job.apply(.declare(spec, request: Fixture.nonce(4)))

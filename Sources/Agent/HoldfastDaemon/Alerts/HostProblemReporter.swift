@@ -63,10 +63,7 @@ final class HostProblemReporter {
 
     private func report() {
         let status = self.node.cache.health.status
-        // An earlier release could not read a report of this kind.
-        let problems = self.cluster.hostDiagnosis.alertProblems.filter {
-            $0.kind != .splitBrain || self.node.cache.host(earlierThan: "1.0.0-rc3") == nil
-        }
+        let problems = self.cluster.hostDiagnosis.alertProblems
         guard self.isEnabled, problems.map(\.kind) != self.stored?.map(\.kind) else { return }
         guard !status.isDiskStalled else { return self.forward(problems) }
         guard status.quorum.isAvailable else { return }

@@ -86,21 +86,12 @@ extension DeploymentService {
         -> APIFailure?
     {
         let cache = self.node.cache
-        if prunes, request.options.kind == .apply,
+        guard prunes, request.options.kind == .apply,
             jobs.contains(where: { cache.keys[$0.0]?.record.job == nil })
-        {
-            return self.context.upgradeFailure(
-                Self.summary(ofRefused: request), feature: "dropping a job for a new one",
-                until: "first remove the old job with 'holdfast delete'")
-        }
-        guard request.options.kind == .undo || request.options.revertsOnFailure,
-            let host = cache.host(earlierThan: "1.0.0-rc3")
         else { return nil }
-        return APIFailure(
-            status: 409, summary: "cannot use undo or --auto-revert yet",
-            why: "they need Holdfast 1.0.0-rc3, and \(host) has an earlier version",
-            next: "upgrade or remove that host; until then, roll back with 'holdfast apply'",
-            exit: .badData)
+        return self.context.upgradeFailure(
+            Self.summary(ofRefused: request), feature: "dropping a job for a new one",
+            until: "first remove the old job with 'holdfast delete'")
     }
 
     /// Reports a job that no host can launch, if it replaces or follows one that exists (C36).

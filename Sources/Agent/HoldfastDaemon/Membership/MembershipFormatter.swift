@@ -99,11 +99,6 @@ enum MembershipFormatter {
                 next: "if that host is permanently lost, add --in-place-of \(host). Otherwise, "
                     + "give this host another name", .configuration)
         case .unreadableRecord(let register): return .unreadable(summary, register)
-        case .outdatedRelease(let host):
-            return refused(
-                "\(host) is not known to have a version of Holdfast that supports this",
-                next: "start \(host) with this version first, or remove it if it is lost",
-                .temporary)
         case .hostIsAlive(let host):
             return refused(
                 "\(host) is still up, and only a host that is down can be replaced",

@@ -17,8 +17,7 @@ extension MembershipService {
         guard let security = self.hostInfo.security, let keys = self.restart.keys else {
             return completion(.failure(self.failure(.notInCluster, Self.keyUnchangedSummary)))
         }
-        // Recording the current key first checks the quorum and the hosts' versions before anything
-        // changes.
+        // Recording the current key first checks the quorum before anything changes.
         self.request(.rekey(security.fingerprint), Self.keyUnchangedSummary) { result in
             switch result {
             case .success: self.node.refresh { self.rotate(security, keys, completion) }

@@ -85,15 +85,10 @@ extension APIServiceContext {
     /// Returns an error if a job has a setting that the release of another host does not know.
     private func outdatedHostFailure(for jobs: [(Key, JobSpec)]) -> APIFailure? {
         for (key, job) in jobs {
-            guard let (setting, release) = job.newestSetting,
-                let host = self.node.cache.host(earlierThan: release)
-            else { continue }
-            return APIFailure(
-                status: 409, summary: "cannot apply job '\(key)'",
-                why: "\(setting) needs Holdfast \(release), and \(host) has an earlier version",
-                next:
-                    "upgrade or remove that host, or leave the setting out until then; nothing was changed",
-                exit: .badData)
+            guard let setting = job.newestSetting else { continue }
+            return self.upgradeFailure(
+                "cannot apply job '\(key)'", feature: setting,
+                until: "leave the setting out until then")
         }
         return nil
     }

@@ -370,9 +370,7 @@ struct DeploymentSubmission: Sendable {
             staging.expectedRevision = job.expectedRevision
             if let base = job.base {
                 (staging.point, staging.keepsBase) = (RollbackPoint(at: base), true)
-            } else if job.key.template.map(self.changedPools.contains) != false, owner > 0,
-                cache.host(earlierThan: "1.0.0-rc3") == nil
-            {
+            } else if job.key.template.map(self.changedPools.contains) != false, owner > 0 {
                 staging.point = self.points[job.key.template ?? job.key]
                 staging.keepsBase = job.key.template == nil && staging.point != nil
             }

@@ -35,7 +35,6 @@ struct TemporaryJobCleanupController: Controller {
                 && (cache.ports[key] == nil || record.job?.spec.start != .onDemand)
         }
         guard !finished.isEmpty else { return [] }
-        let isUpgrading = cache.host(earlierThan: "1.0.0-rc3") != nil
         let dependencies = Set(cache.keys.values.flatMap { $0.record.job?.spec.dependencies ?? [] })
         let newestFirst = finished.map { (key: $0, last: $1.record.lastOutcome) }.sorted {
             ($0.last?.endedAt ?? time, $0.key) > ($1.last?.endedAt ?? time, $1.key)
@@ -50,7 +49,7 @@ struct TemporaryJobCleanupController: Controller {
                     || ageMilliseconds > Self.retentionMilliseconds
             else { return nil }
             guard !self.isHook(job.key) else { return .node(.change(job.key, .remove), ()) }
-            guard !isUpgrading, !dependencies.contains(job.key) else { return nil }
+            guard !dependencies.contains(job.key) else { return nil }
             let token = cache.keys[job.key]?.record.token ?? 0
             return .node(.change(job.key, .automatic(.forget(token))), ())
         }

@@ -62,8 +62,6 @@ package enum MembershipRefusal: Hashable, Sendable {
     case unknownHost(HostName)
     /// A member with this name and a different data directory already exists.
     case nameTaken(HostName)
-    /// The given host runs an earlier release that could not decode the change.
-    case outdatedRelease(HostName)
     /// This release cannot decode a record that the request would have to rewrite (P20).
     case unreadableRecord(RegisterID)
     /// The given host is reachable, so it cannot be replaced or declared lost.

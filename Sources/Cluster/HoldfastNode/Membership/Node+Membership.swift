@@ -267,27 +267,8 @@ extension Node {
             to: .host(host), for: .hostRequest(id), within: self.requestTimeout)
     }
 
-    /// Returns why a feature that needs `release` on every member cannot be used yet, or `nil` if it can.
-    ///
-    /// A member that is down counts with its last release, because it may return with it.
-    func refusal(toUseFeatureOf release: String) -> MembershipRefusal? {
-        for host in self.hosts where host != self.settings.host {
-            guard let session = self.learner.sessions[host]?.record else {
-                return self.knowsPeerLiveness ? .outdatedRelease(host) : .hasJustStarted
-            }
-            if !Version.isAtLeast(session.release, release) { return .outdatedRelease(host) }
-        }
-        return nil
-    }
-
     /// Records `key` as this host's key, which revokes all earlier keys (M17).
     mutating func rekey(_ key: Identifier128, _ id: RequestID) {
-        if let refusal = self.refusal(toUseFeatureOf: "1.0.0-rc1") {
-            // Without a quorum, an agent that has restarted cannot know the releases of its peers.
-            let lacksQuorum = self.knowsPeerLiveness && !self.quorumHistory.isAvailable
-            return lacksQuorum
-                ? self.outbox.add(.respond(id, .membership(.noQuorum))) : self.refuse(id, refusal)
-        }
         self.submit(
             .host(
                 .rekey(

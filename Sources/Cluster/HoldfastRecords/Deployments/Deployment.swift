@@ -76,8 +76,8 @@ package struct Deployment: Hashable, Sendable {
     package var isReplacing = false
     /// Whether every change that waits for nothing has been made.
     package var isLaunched = false
-    /// Whether every new definition has worked, which only 1.0.0-rc2 reads.
-    fileprivate var isDelivered = false
+    /// A flag of the stored format that has no meaning.
+    fileprivate var reserved = false
     /// Whether the revert is complete, or `nil` if none has begun.
     package var isReverted: Bool?
     /// Whether the deployment has ended, and no mark needs this row any longer.
@@ -118,7 +118,6 @@ package struct Deployment: Hashable, Sendable {
     package mutating func enter(_ state: State, because failure: String? = nil, at now: WallTime) {
         (self.state, self.updatedAt, self.waitsFor) = (state, now, nil)
         self.failure = self.failure ?? failure.map(RunDetails.truncated)
-        if state == .pruning || state == .succeeded { self.isDelivered = true }
         if state == .reverting { (self.isReverted, self.doneCount) = (false, 0) }
         self.isSettled = state == .succeeded
     }
@@ -244,7 +243,7 @@ extension ByteWriter {
         self.write(row.state.rawValue)
         for count in [row.batchCount, row.markCount, row.doneCount] { self.write(count) }
         for flag in [
-            row.followsStaging, row.isCommitted, row.isLaunched, row.isDelivered, row.isSettled,
+            row.followsStaging, row.isCommitted, row.isLaunched, row.reserved, row.isSettled,
             row.isCulpritNew,
         ] { self.write(flag) }
         self.write(row.isReverted) { $0.write($1) }
@@ -272,7 +271,7 @@ extension ByteReader {
             try self.integer(), try self.integer(), try self.integer()
         )
         (row.followsStaging, row.isCommitted) = (try self.bool(), try self.bool())
-        (row.isLaunched, row.isDelivered) = (try self.bool(), try self.bool())
+        (row.isLaunched, row.reserved) = (try self.bool(), try self.bool())
         (row.isSettled, row.isCulpritNew) = (try self.bool(), try self.bool())
         row.isReverted = try self.bool() ? try self.bool() : nil
         row.successor = try self.smallCounter()

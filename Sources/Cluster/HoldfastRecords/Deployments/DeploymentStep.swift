@@ -337,7 +337,7 @@ extension ByteWriter {
             self.write(note) { $0.write($1) }
         case .close(let isCommitted):
             self.write(UInt8(6))
-            // Only 1.0.0-rc2 reads this flag.
+            // The format has a flag here that has no meaning.
             self.write(false)
             self.write(isCommitted)
         }

@@ -43,11 +43,10 @@ package struct RevisionLineage: Hashable, Sendable {
     /// The number of the deployment, which can also be a rollback.
     package var release: UInt64 = 0
     /// The revision that the job had before, or 0.
-    ///
-    /// Only 1.0.0-rc2 reads this field and the next two.
     package var replaced: UInt64 = 0
-    fileprivate var isConfirmed = true
-    fileprivate var fallback: UInt64 = 0
+    /// Two fields of the stored format that have no meaning.
+    fileprivate var reservedFlag = true
+    fileprivate var reservedNumber: UInt64 = 0
 
     package init() {}
 }
@@ -67,8 +66,8 @@ extension ByteWriter {
 
     mutating func write(_ lineage: RevisionLineage) {
         self.writeVarint(lineage.release)
-        self.write(lineage.isConfirmed)
-        self.writeVarint(lineage.fallback)
+        self.write(lineage.reservedFlag)
+        self.writeVarint(lineage.reservedNumber)
         self.writeVarint(lineage.replaced)
     }
 }
@@ -82,8 +81,10 @@ extension ByteReader {
 
     mutating func revisionLineage() throws(WireFormatError) -> RevisionLineage {
         var lineage = RevisionLineage()
-        (lineage.release, lineage.isConfirmed) = (try self.smallCounter(), try self.bool())
-        (lineage.fallback, lineage.replaced) = (try self.smallCounter(), try self.smallCounter())
+        (lineage.release, lineage.reservedFlag) = (try self.smallCounter(), try self.bool())
+        (lineage.reservedNumber, lineage.replaced) = (
+            try self.smallCounter(), try self.smallCounter()
+        )
         return lineage
     }
 

@@ -23,24 +23,11 @@ extension JobSpec {
         return writer.bytes.count <= Limits.jobBytes && (try? reader.jobSpec()) != nil
     }
 
-    /// A setting that earlier releases do not know, with the first release that does.
-    package var newestSetting: (name: String, release: String)? {
-        guard self.placement.companion == .automatic else { return ("'hosts.with'", "1.0.0-rc4") }
-        guard self.container?.disposable.isEmpty != false else {
-            return ("'container.disposable'", "1.0.0-rc4")
-        }
-        guard self.port?.endpoint != .privateSocket else {
-            return ("a 'socket' without 'path'", "1.0.0-rc4")
-        }
-        let settings = [
-            ("an explicit 'overlap: skip'", self.schedule?.acceptsSkips == true),
-            ("an explicit 'missed: none'", self.schedule?.acceptsMisses == true),
-            ("'alert_after'", self.alertHooks.failureCount > 1),
-            ("'max_instances'", self.maxInstances != nil),
-            ("a 'port' without 'listen'", self.port?.hasListener == false),
-            ("a list of hosts", self.placement.requiredHosts.count > 1),
-        ]
-        return settings.first(where: \.1).map { ($0.0, "1.0.0-rc3") }
+    /// A setting that the previous release does not know.
+    package var newestSetting: String? {
+        if self.placement.companion != .automatic { return "'hosts.with'" }
+        if self.container?.disposable.isEmpty == false { return "'container.disposable'" }
+        return self.port?.endpoint == .privateSocket ? "a 'socket' without 'path'" : nil
     }
 
     /// The optional fields of a job, which follow its command.

@@ -14,10 +14,6 @@ package enum AutomaticJobChange: Hashable, Sendable {
     case startForLookup
     /// Restarts a job whose host number has changed.
     case restart
-    /// Stops the run with this token, because its port has had no connection for `idle_timeout`.
-    ///
-    /// Only hosts of 1.0.0-rc2 propose it.
-    case stopIdle(Token)
     /// Deletes an ended job from `run`, or ends a template's key, unless it has run since this token.
     case forget(Token)
     /// Notes in a stored template how a key has run under the revision of this deployment (C37).
@@ -47,7 +43,6 @@ package enum AutomaticJobChange: Hashable, Sendable {
         case .startForConnection: isStartable && record.idleReason != .gaveUp
         case .startForLookup: isStartable
         case .restart: job.isWanted && record.idleReason != .held && !record.runsMigration()
-        case .stopIdle(let token): isOnDemand && job.isWanted && record.token == token
         case .forget, .noteKey: false
         }
     }
@@ -60,9 +55,6 @@ extension ByteWriter {
         case .startForConnection: self.write(UInt8(2))
         case .startForLookup: self.write(UInt8(3))
         case .restart: self.write(UInt8(4))
-        case .stopIdle(let token):
-            self.write(UInt8(5))
-            self.write(token)
         case .forget(let token):
             self.write(UInt8(6))
             self.write(token)
@@ -81,7 +73,6 @@ extension ByteReader {
         case 2: return .startForConnection
         case 3: return .startForLookup
         case 4: return .restart
-        case 5: return .stopIdle(try self.counter())
         case 6: return .forget(try self.counter())
         case 7: return .noteKey(release: try self.counter(), hasWorked: try self.bool())
         default: throw .unknown

@@ -209,11 +209,7 @@ package enum KeyRecordChange: Hashable, Sendable {
             }
             return Self.write(job, request, &next)
         case .automatic(let change, let request, let now):
-            guard var job = next.job, change.affects(next) else { return .keep(.already) }
-            if case .stopIdle = change {
-                job.isWanted = false
-                return Self.write(job, request, &next)
-            }
+            guard let job = next.job, change.affects(next) else { return .keep(.already) }
             if case .noteKey(_, let hasWorked) = change {
                 var totals = next.totals ?? RunTotals()
                 totals.definitionRuns.hasSucceeded = hasWorked

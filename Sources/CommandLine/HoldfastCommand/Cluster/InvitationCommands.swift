@@ -277,8 +277,7 @@ struct RekeyCommand: ParsableCommand {
             EXIT STATUS:
               0   The cluster has recorded the new key.
               69  There is no quorum. The key is unchanged.
-              75  A host runs an older version, or the agent will record the new
-                  key later. The message says which.
+              75  The agent will record the new key later.
 
             EXAMPLES:
               # Rotate the key of this host.

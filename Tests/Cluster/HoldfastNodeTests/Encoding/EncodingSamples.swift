@@ -172,7 +172,6 @@ enum EncodingSamples {
             .requestMove(to: host, request: nonce, needsTurn: true),
             .move(JobMove(after: KeyRecord(), from: host, to: host, needsTurn: true), 7),
             .automatic(.startForDependent, request: nonce, at: time),
-            .automatic(.stopIdle(7), request: nonce, at: time),
             .automatic(.forget(7), request: nonce, at: time),
             .automatic(.noteKey(release: 7, hasWorked: true), request: nonce, at: time),
             .stopTemplateKey(JobSpec(command: ["worker"]), request: nonce),

@@ -177,39 +177,13 @@ struct MembershipTests {
         _ = old
     }
 
-    @Test(
-        "A host key can change once all hosts support it, and the new key survives a full restart")
-    func rekeyRequiresSupportAndSurvivesRestart() throws {
+    @Test("A host's new key survives a full restart")
+    func rekeySurvivesRestart() throws {
         let names = [self.a, self.b, self.c]
         var cluster = try self.bootstrap(names)
-        cluster.releaseOverrides[self.c] = "0.1.0"
-        cluster.crashAgent(self.c)
-        cluster.start(self.c)
         for host in names.dropFirst() { self.join(host, &cluster, through: self.a) }
         self.expectVoters(names, &cluster)
         let key = Identifier128(high: 9, low: 9)
-        #expect(
-            cluster.perform(.rekey(key), at: self.b)
-                == .membership(.refused(.outdatedRelease(self.c))))
-
-        // A host that is down may return with its old release.
-        var outage = cluster
-        outage.crashMachine(self.c)
-        #expect(
-            outage.run(
-                until: {
-                    $0.hosts[self.b]?.node?.value.cache.sessions[self.c]?.record.isOpen == false
-                },
-                within: .seconds(20)) == true)
-        #expect(
-            outage.perform(.rekey(key), at: self.b)
-                == .membership(.refused(.outdatedRelease(self.c))))
-
-        // The session stays open, and now reports the release of the new agent.
-        cluster.releaseOverrides[self.c] = nil
-        cluster.crashAgent(self.c)
-        cluster.start(self.c)
-        cluster.run(for: .seconds(2))
         guard case .membership(.done) = cluster.perform(.rekey(key), at: self.b) else {
             Issue.record("the key was not changed")
             return

@@ -62,8 +62,6 @@ struct TestCluster {
     var zoneReads: [String] = []
     private(set) var failures: [FatalNodeError] = []
     private(set) var releasedHosts: Set<HostName> = []
-    /// The software release of each host that does not run the current one.
-    var releaseOverrides: [HostName: String] = [:]
     /// The zones of the hosts that are not named after their host.
     var zones: [HostName: String] = [:]
     private(set) var environments: [RunID: [String]] = [:]
@@ -215,7 +213,6 @@ struct TestCluster {
             lease: self.lease)
         if self.storeHosts.contains(host) { settings.engine = .etcd }
         settings.vmGeneration = self.vmGeneration
-        settings.release = self.releaseOverrides[host] ?? Version.text
         settings.idleRegisterLimit = self.idleRegisterLimit
         settings.stepLimit = self.stepLimit
         settings.lockQuota = self.lockQuota

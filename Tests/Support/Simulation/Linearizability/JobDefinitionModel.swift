@@ -124,7 +124,6 @@ package struct JobDefinitionModel: SequentialModel {
         record.job = state.job
         // Mark the job as finished, so that only the clients' changes affect the result.
         record.idleReason = .finished
-        if case .automatic(.stopIdle(let token)) = change { record.token = token }
         let nonce = Nonce(high: 0, low: 0)
         let result = change.keyChange(nonce, at: WallTime(milliseconds: 0))
             .apply(to: record, counter: 0) { _ in true }

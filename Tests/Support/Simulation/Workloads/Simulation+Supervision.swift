@@ -15,8 +15,6 @@ extension Simulation {
         case 0..<4: request = .change(key, .declare(self.drawSupervisedSpec(index)))
         case 4..<6 where self.chosen(key)?.job?.spec.start == .onDemand:
             request = .change(key, .automatic(.startForConnection))
-        case 19 where self.chosen(key)?.job?.spec.start == .onDemand:
-            request = .change(key, .automatic(.stopIdle(self.chosen(key)?.token ?? 0)))
         case 4..<8: request = .change(key, .start)
         case 8: request = .change(key, .stop)
         case 9: request = .change(key, .remove)
