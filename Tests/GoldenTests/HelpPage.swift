@@ -36,7 +36,8 @@ struct HelpPage {
         }
         var result = ["## \(self.command)", ""]
         for (title, lines) in self.sections.sorted(by: { rank($0.title) < rank($1.title) }) {
-            let text = lines.joined(separator: "\n").trimmingCharacters(in: .newlines)
+            var text = lines.joined(separator: "\n").trimmingCharacters(in: .newlines)
+            if title == "Options", self.command.contains(" ") { text = Self.ownOptions(in: text) }
             guard !text.isEmpty else { continue }
             if title != "Overview" { result += ["### \(title)", ""] }
             switch Self.order[rank(title)] {
@@ -49,6 +50,13 @@ struct HelpPage {
             }
         }
         return result
+    }
+
+    /// Removes the options that every subcommand has, which the page explains once.
+    private static func ownOptions(in text: String) -> String {
+        let common = /\s*(--socket <path>\s+The path of the agent's|--version |-h, --help )/
+        return text.split(separator: /\n(?=  \S)/).filter { !$0.starts(with: common) }
+            .joined(separator: "\n")
     }
 
     private func list(_ text: String, isLinked: Bool) -> [String] {

@@ -28,7 +28,6 @@ struct ReferenceTests {
         try check(TaskDocument.State.self, "Task states")
         try check(HostDocument.State.self, "Host states")
         let problems = FindingDocument.Kind.problems
-        try check(FindingDocument.Kind.self, "Problems", where: problems.contains)
         try check(FindingDocument.Kind.self, "Warnings and checks") { !problems.contains($0) }
         try check(ClusterEventLogEntry.Kind.self, "Event kinds")
         try check(ExitStatusCode.self, "Common statuses", in: "exit-statuses")

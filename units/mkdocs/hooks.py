@@ -9,13 +9,6 @@ EXAMPLES = {f"examples/{page.parent.name}.md": page for page in sorted(ROOT.glob
 LANGUAGES = {".yaml": "yaml", ".json": "json", ".py": "python", ".swift": "swift"}
 
 
-def comparison():
-    """Returns the README's comparison as a page. Links that leave the manual become paths."""
-    text = re.search(r"(?ms)^#(# Comparison.*?)^## Documentation", (ROOT / "README.md").read_text())[1]
-    text = re.sub(r"\[([^]]+)\]\((?!Sources/Documentation/)([^)]+)\)", r"\1 in `\2`", text)
-    return text.replace("](Sources/Documentation/", "](").replace("\n### ", "\n## ")
-
-
 def example(page):
     """Returns the README of an example, followed by the files that it links to and by its Swift sources."""
     files = sorted(page.parent.glob("Sources/*/*.swift"))
@@ -40,7 +33,6 @@ def example(page):
 def on_files(files, config):
     """Adds the parts of the site that have their source outside the manual."""
     contents = {name: example(page) for name, page in EXAMPLES.items()} | {
-        "comparison.md": comparison(),
         "images/logo.svg": (ROOT / "Sources/Agent/CHoldfastDashboard/Files/icon.svg").read_text()}
     for name, content in contents.items():
         files.append(File.generated(config, name, content=content))
@@ -49,7 +41,7 @@ def on_files(files, config):
 def on_config(config):
     """Derives the navigation from the manual's front page, so that there is only one table of contents."""
     manual = Path(config.docs_dir)
-    config.nav, listed = [{"Overview": "README.md"}, "comparison.md"], set()
+    config.nav, listed = [{"Overview": "README.md"}], set()
     sections = re.split(r"(?m)^## (.*)\n", (manual / "README.md").read_text())
     groups = re.findall(r"\]\((\w+\.md)", (manual / "internals/rules/README.md").read_text())
     rules = {"Rules": [f"internals/rules/{page}" for page in dict.fromkeys(["README.md", *groups])]}
