@@ -18,7 +18,7 @@ permissions:
   contents: read
 
 jobs:
-  # The tests install programs from PyPI, so the packages are built in a job of their own.
+  # The tests install programs from PyPI, so the packages are built in a job of their own, and without a cache.
   package:
     strategy:
       matrix:
@@ -66,6 +66,14 @@ jobs:
     steps:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/cache@5a3ec84eff668545956fd18022155c47e93e2684 # v4.2.3
+        with:
+          path: |
+            .build/*
+            Package.resolved
+            !.build/gate
+            !.build/earlier.deb
+          key: gate-${{ runner.arch }}-${{ hashFiles('Package.swift', 'units/dependencies.txt', '.github/workflows/*') }}
       - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
         with:
           name: packages-${{ matrix.architecture }}

@@ -15,6 +15,13 @@ jobs:
       image: swift:6.3-bookworm@sha256:b9e0e29363c4463ea1726ccc9d9b6a0b37ade2c8794dcec6e2c8fdcf1eef7a99
     steps:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+      - uses: actions/cache@5a3ec84eff668545956fd18022155c47e93e2684 # v4.2.3
+        with:
+          path: |
+            .build/*
+            Package.resolved
+            !.build/gate
+          key: tests-${{ runner.arch }}-${{ hashFiles('Package.swift', 'units/dependencies.txt', '.github/workflows/*') }}
       - run: Tests/run
 
   # These parts of the gate need no privileges, and are the first to go stale.
@@ -26,6 +33,13 @@ jobs:
       options: --init
     steps:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+      - uses: actions/cache@5a3ec84eff668545956fd18022155c47e93e2684 # v4.2.3
+        with:
+          path: |
+            .build/*
+            Package.resolved
+            !.build/gate
+          key: protocol-${{ runner.arch }}-${{ hashFiles('Package.swift', 'units/dependencies.txt', '.github/workflows/*') }}
       - run: Tests/Scripts/install-dependencies
       - name: Compile the targets of the gate
         run: HOLDFAST_GATE=1 Tests/Scripts/build --build-tests

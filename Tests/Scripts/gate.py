@@ -154,9 +154,13 @@ def script_phases():
             on_debian_13(f"Tests/Scripts/check-mail {deb}"),
             on_debian_13(f"Tests/Scripts/check-system-services {deb}"),
             on_debian_13(f"Tests/Scripts/check-manual {deb} "
-                         "Sources/Documentation/how-to/{two-machines,containers,alerts}.md", weight=3)],
+                         "Sources/Documentation/how-to/{external-store,containers,alerts}.md", weight=3)],
         "interfaces": [
             script("pool", f"Tests/Scripts/check-clients {programs}", ["Tests/Support/Conformance", "units/wheel"]),
+            *(dataclasses.replace(
+                script(stage, f"Tests/Scripts/check-client-installs {programs} {language}",
+                       ["Sources/Documentation/how-to/applications.md"]), name=f"check-client-installs ({language})")
+              for stage, language in (("pool", "python"), ("pool", "go"), ("compute", "swift"))),
             script("quiet", f"Tests/Scripts/check-client-costs {programs}", ["Tests/Support/Conformance"]),
             script("pool", f"Tests/Scripts/check-dashboard {programs}",
                    ["Tests/Scripts/check-dashboard-browser", "examples"]),
@@ -331,6 +335,7 @@ class Gate:
             for check in scripts.get(phase) or test_checks(phase, self.known, selection, self.is_debug):
                 check.phase, check.hash = phase, check.hash_inputs()
                 check.log = OUT / re.sub(r"[^\w.]+", "-", f"running {check.key}.log")
+                assert all(check.key != other.key for other in self.checks), f"two checks are named {check.key}"
                 self.checks.append(check)
         # For each check, the hash of its inputs if it has passed, and its latest duration.
         self.path = OUT / "results.json"
