@@ -28,6 +28,16 @@ struct UserInputTests {
                 try cluster.expectCommand(
                     "echo \"\(job)\" | holdfast check --local -", status: 1, prints: cause)
             }
+            try cluster.expectCommand(
+                """
+                echo 'PATH=/opt/bin:$PATH' >env
+                echo "{version: 1, jobs: {c: {command: [env], env_file: $PWD/env, schedule: {every: 300d}}}}" |
+                    holdfast apply -
+                """, prints: "takes from itself")
+            let failing = "echo '{version: 1, jobs: {d: {command: [\"false\"], restart: never}}}'"
+            try cluster.expectCommand(
+                "\(failing) | holdfast apply -; \(failing) | holdfast apply -", status: 1,
+                prints: "'holdfast start d'")
             let each = " | holdfast each --directory / "
             try cluster.expectCommand(
                 #"printf '\357\273\277a\r\n\r\n \nb c'"# + each + "-- printf '<%s>' {#}{}",

@@ -48,12 +48,20 @@ struct EnvironmentFileTests {
             ("HOLDFAST_TOKEN=1", nil), ("\u{A0}B=1", nil), ("B=1\u{A0}# a", "1\u{A0}# a"),
             (#"B=C:\dir"#, "C:dir"),
             (#"B="a\nb""#, #"a\nb"#), (#"B="{"a":1}""#, #"{a":1}""#), ("B='a' 'b'", "ab"),
-            ("B=C:\\\nC=1", "C:C=1"),
+            ("B=C:\\\nC=1", "C:C=1"), ("PATH=/opt/bin:${PATH}", "/opt/bin:${PATH}"),
+            (#"PATH="$PATH:/opt/bin""#, "$PATH:/opt/bin"), ("PORT=${PORT:-80}", "${PORT:-80}"),
         ] as [(String, String?)])
     func unclear(line: String, value: String?) throws {
         let contents = try Self.parse("A=1\n\(line)\n")
         #expect(contents.unclearLines.map(\.line) == [2])
         #expect(contents.variables.dropFirst().first?.value == value)
+    }
+
+    @Test("A variable may extend its earlier value, or quote its own name")
+    func ownName() throws {
+        let contents = try Self.parse("A=1\nA=${A}2\nB='$B'\nC=$CD\\$C")
+        #expect(contents.variables.map(\.entry) == ["A=1", "A=12", "B=$B", "C=$CD$C"])
+        #expect(contents.unclearLines.isEmpty)
     }
 
     @Test("What is no text is named, except in a comment")

@@ -219,7 +219,7 @@ extension ClusterCache {
             let more = keys.count > names.count ? " and \(keys.count - names.count) more" : ""
             return "the next change of these jobs will be refused because of \(reason): "
                 + names.joined(separator: ", ") + more
-                + ". 'holdfast check FILE' says what to write"
+                + ". The changelog and 'holdfast check FILE' say what to write"
         }.sorted()
     }
 }

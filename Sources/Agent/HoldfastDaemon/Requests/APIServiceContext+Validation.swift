@@ -122,6 +122,7 @@ extension APIServiceContext {
                     "set 'lease.term' to at least \(DurationFormat.format(Limits.addressLeaseDuration)) on every host"
             } else if let host = cache.member(at: address) {
                 why = "\(address.host) is the address of \(host)"
+                next += ", or if a hook has left it there, remove it with 'ip address del'"
             } else if let other = owners.updateValue(key, forKey: address.bytes) {
                 why = "job '\(other)' already uses \(address.host)"
                 next += ", or first delete the other job"

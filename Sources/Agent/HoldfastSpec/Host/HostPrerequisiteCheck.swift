@@ -18,7 +18,6 @@ package enum HostPrerequisiteCheck {
     package static func checkOnThisHost(_ file: JobsFile) -> [Diagnostic] {
         var diagnostics = DiagnosticCollector(file: file.file)
         var problems: [Prerequisite: String?] = [:]
-        var fileProblems: [String: String?] = [:]
         for job in file.jobs {
             diagnostics.file = job.file
             for use in job.spec.admitted(over: nil).prerequisites {
@@ -33,16 +32,33 @@ package enum HostPrerequisiteCheck {
                 }
                 diagnostics.report(job.sourcePosition(of: use.field), problem)
             }
+        }
+        Self.checkEnvironmentFiles(of: file, &diagnostics)
+        return diagnostics.sortedErrors()
+    }
+
+    /// Returns the problems with the contents of those `env_file`s that this process can read.
+    package static func checkEnvironmentFiles(of file: JobsFile) -> [Diagnostic] {
+        var diagnostics = DiagnosticCollector(file: file.file)
+        Self.checkEnvironmentFiles(of: file, &diagnostics)
+        return diagnostics.sortedErrors()
+    }
+
+    private static func checkEnvironmentFiles(
+        of file: JobsFile, _ diagnostics: inout DiagnosticCollector
+    ) {
+        var problems: [String: String?] = [:]
+        for job in file.jobs {
+            diagnostics.file = job.file
             for path in job.spec.plan.environmentFiles.map(\.path) {
-                let problem = fileProblems[path] ?? Self.problem(inEnvironmentFile: path)
-                fileProblems[path] = .some(problem)
+                let problem = problems[path] ?? Self.problem(inEnvironmentFile: path)
+                problems[path] = .some(problem)
                 guard let problem else { continue }
                 diagnostics.report(
                     job.sourcePosition(of: .envFile),
                     "the env_file \(quoted(path, atMost: 300)) \(problem)")
             }
         }
-        return diagnostics.sortedErrors()
     }
 
     /// Returns the paths of the `env_file`s that exist, but that this process may not read.

@@ -79,7 +79,8 @@ struct ApplyCommand: ParsableCommand {
         let watcher: DeploymentWatcher
         do {
             let deletions = try self.confirmDeletions(&declaration, client)
-            Output.notes(file.warnings)
+            // The jobs may run on hosts that have other files.
+            Output.notes(file.warnings + HostPrerequisiteCheck.checkEnvironmentFiles(of: file))
             Output.noteNextTicks(of: file)
             client.warnOfHold()
             watcher = try DeploymentWatcher(of: file.file, client) { [sets = declaration.sets] in

@@ -197,7 +197,12 @@ struct DeploymentReport {
 
     private func hint(_ row: Row, blocksOthers: Bool) -> String {
         let key = row.key
-        if let hint = row.failedRun?.hint(for: key) { return hint }
+        let repetition =
+            "to repeat it unchanged, run 'holdfast start \(shell: key)' and then this command"
+        if let hint = row.failedRun?.hint(for: key) {
+            let isLeft = row.status?.phase == .finished && row.failedRun?.cause != nil
+            return isLeft ? "\(hint); \(repetition)" : hint
+        }
         switch row.status?.phase {
         case .running? where row.failedRun == nil && row.status?.last?.hasSucceeded != true:
             return "run this command again to keep waiting"
@@ -205,10 +210,7 @@ struct DeploymentReport {
         case .finished?
         where blocksOthers && row.failedRun?.code != nil && row.failedRun?.cause == nil:
             return "see 'holdfast show \(shell: key)'; to repeat it, run this command again"
-        case .finished? where blocksOthers:
-            return
-                "see 'holdfast show \(shell: key)'; to repeat it unchanged, run 'holdfast start \(shell: key)' "
-                + "and then this command"
+        case .finished?: return "see 'holdfast show \(shell: key)'; \(repetition)"
         default: return "run 'holdfast show \(shell: key)' for the cause and the job's last output"
         }
     }

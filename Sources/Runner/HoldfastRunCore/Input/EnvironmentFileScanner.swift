@@ -19,6 +19,8 @@ struct EnvironmentFileScanner {
     private var rest: ArraySlice<UInt8>
     private var line = 1
     private var statement = Statement(line: 1)
+    /// The name to which the present statement assigns.
+    private var name: ArraySlice<UInt8> = []
     private var earlier: [(name: [UInt8], value: [UInt8])] = []
     private var insertedBytes = 0
 
@@ -56,6 +58,7 @@ struct EnvironmentFileScanner {
             }
             return self.doubt("write NAME=value, or begin a comment with '#'")
         }
+        self.name = name
         try self.scanValue()
         if name.starts(with: "HOLDFAST_".utf8) {
             self.statement.unclearReason = "names that begin with HOLDFAST_ are reserved"
@@ -101,8 +104,8 @@ struct EnvironmentFileScanner {
             guard let escaped = self.next(), escaped != Self.newline else { continue }
             if "nrt".utf8.contains(escaped) {
                 self.doubt(
-                    #"programs disagree on \n, \r and \t in double quotes; write the character "#
-                        + "itself, or use single quotes to keep the backslash")
+                    #"write \n, \r or \t as the character itself, or in single quotes to keep the "#
+                        + "backslash, because programs disagree on those")
             }
             if !"\"\\`$".utf8.contains(escaped) { self.statement.value.append(byte) }
             self.statement.value.append(escaped)
@@ -135,7 +138,24 @@ struct EnvironmentFileScanner {
 
     /// Inserts a value if `byte` begins `${NAME}`, and an earlier line has set that variable.
     private mutating func insertReference(after byte: UInt8) throws(RunStepFailure) -> Bool {
-        guard byte == Self.dollar, self.rest.first == UInt8(ascii: "{") else { return false }
+        guard byte == Self.dollar else { return false }
+        guard try !self.insertEarlierValue() else { return true }
+        if self.startsWithOwnName {
+            self.doubt(
+                "write out the value that the variable takes from itself, because a job inherits "
+                    + "none; single quotes keep the '$'")
+        }
+        return false
+    }
+
+    /// Whether the text after a `$` names the variable that is being set, as in `PATH=/opt/bin:$PATH`.
+    private var startsWithOwnName: Bool {
+        let text = self.rest.dropFirst(self.rest.first == UInt8(ascii: "{") ? 1 : 0)
+        return text.prefix(while: Self.isShellNameByte) == self.name
+    }
+
+    private mutating func insertEarlierValue() throws(RunStepFailure) -> Bool {
+        guard self.rest.first == UInt8(ascii: "{") else { return false }
         let name = self.rest.dropFirst().prefix(while: Self.isNameByte)
         guard self.rest.dropFirst(1 + name.count).first == UInt8(ascii: "}"),
             let value = self.value(of: name)
@@ -189,6 +209,10 @@ struct EnvironmentFileScanner {
     /// This accepts names such as `node.role`, as `env` and container runtimes do.
     private static func isValid(_ name: ArraySlice<UInt8>) -> Bool {
         !name.isEmpty && name.last != UInt8(ascii: "+") && name.allSatisfy(Self.isNameByte)
+    }
+
+    private static func isShellNameByte(_ byte: UInt8) -> Bool {
+        byte == 0x5F || (0x61...0x7A).contains(byte | 0x20) || (0x30...0x39).contains(byte)
     }
 
     private static func isNameByte(_ byte: UInt8) -> Bool {
