@@ -135,11 +135,23 @@ struct ScheduleChangeTests {
         #expect(Self.outcomes(key) == ["2000 exited(code: 0) after 1"])
     }
 
-    @Test("A job that is removed and defined again starts without its old ticks")
-    func removalClearsTicks() {
+    @Test(
+        "C7: A late request that schedules a job again repeats no tick", arguments: [true, false])
+    func lateRedeclaration(isDeleted: Bool) {
         var key = Self.scheduled()
         key.decide([9000])
         key.end(.exited(code: 0), at: 9100)
+        let nonce = Fixture.nonce(7)
+        key.apply(isDeleted ? .remove(request: nonce) : .declare(Fixture.spec, request: nonce))
+        key.define(JobSchedule(.cron(["* * * * *"])), at: 8500)
+        #expect(key.decide([9000]) == .already)
+    }
+
+    @Test("A job that is removed and defined again is not blocked by ticks far in the future")
+    func removalClearsTicks() {
+        var key = Self.scheduled()
+        key.decide([90_000])
+        key.end(.exited(code: 0), at: 90_100)
         key.apply(.remove(request: Fixture.nonce(2)))
         key.define(JobSchedule(.cron(["* * * * *"])), at: 4000)
         #expect(key.state.decidedThrough == Fixture.time(4000))

@@ -142,12 +142,14 @@ package enum ScheduleChange: Hashable, Sendable {
             state.droppedAt = now
         }
         if previous == nil {
-            // C7: a deleted job's last decided tick is reset, provided that none of its ticks is
-            // still in progress.
+            // C7: the last decided tick is reset only if it would block the schedule. A slow request
+            // or clock must not repeat a tick.
             if next.schedule != nil {
                 state.record(TickOutcome(first: now, last: now, count: 0, kind: .redefined))
             }
-            state.decidedThrough = state.pendingTicks.isEmpty ? now : max(state.decidedThrough, now)
+            let resets =
+                state.pendingTicks.isEmpty && ScheduleState.isFar(state.decidedThrough, after: now)
+            state.decidedThrough = resets ? now : max(state.decidedThrough, now)
             state.since = state.decidedThrough
             state.unknownThrough = nil
         } else if !isSame {
