@@ -117,9 +117,11 @@ extension TestPrograms {
     static func buildGoActor(in directory: String) throws -> String {
         let (program, log) = (directory + "/actor", directory + "/build.log")
         let source = TestPrograms.repository + "/Tests/Support/Conformance/go"
+        // Go 1.19's index in a kept cache can miss a new import.
         let build = try ChildProcess(
             ["/bin/sh", "-c", "cd \(source) && go build -buildvcs=false -race -o \(program)"],
-            output: log, environment: ["GOCACHE=\(TestPrograms.repository)/.build/go"])
+            output: log,
+            environment: ["GOCACHE=\(TestPrograms.repository)/.build/go", "GODEBUG=goindex=0"])
         try #require(build.waitForExit(400) == .exited(0), "\(TestFile.read(log))")
         return program
     }
