@@ -147,14 +147,18 @@ struct ScheduleChangeTests {
         #expect(key.decide([9000]) == .already)
     }
 
-    @Test("A job that is removed and defined again is not blocked by ticks far in the future")
-    func removalClearsTicks() {
+    @Test("A job that is removed and defined again stays blocked until a user resumes it")
+    func removalKeepsTicks() {
         var key = Self.scheduled()
         key.decide([90_000])
         key.end(.exited(code: 0), at: 90_100)
         key.apply(.remove(request: Fixture.nonce(2)))
         key.define(JobSchedule(.cron(["* * * * *"])), at: 4000)
-        #expect(key.state.decidedThrough == Fixture.time(4000))
+        #expect(key.record?.scheduleBlockedUntil(at: Fixture.time(4000)) == Fixture.time(90_000))
+        key.apply(
+            .schedule(
+                .resume(request: Fixture.nonce(3), at: Fixture.time(5000), isTimeConfirmed: true)))
+        #expect(key.state.decidedThrough == Fixture.time(5000))
     }
 
     // MARK: Overlap

@@ -180,7 +180,7 @@ extension KeyRecord {
         guard let state = self.schedule else { return nil }
         let until = max(state.decidedThrough, state.since)
         // The time is tested first, because that is cheaper than reading the job.
-        guard ScheduleState.isFar(until, after: now) else { return nil }
+        guard until.milliseconds > now.milliseconds + 60_000 else { return nil }
         return self.isScheduled && self.job?.isWanted == true ? until : nil
     }
 

@@ -142,14 +142,11 @@ package enum ScheduleChange: Hashable, Sendable {
             state.droppedAt = now
         }
         if previous == nil {
-            // C7: the last decided tick is reset only if it would block the schedule. A slow request
-            // or clock must not repeat a tick.
+            // C7: the last decided tick stays, because a slow request or clock must not repeat a tick.
             if next.schedule != nil {
                 state.record(TickOutcome(first: now, last: now, count: 0, kind: .redefined))
             }
-            let resets =
-                state.pendingTicks.isEmpty && ScheduleState.isFar(state.decidedThrough, after: now)
-            state.decidedThrough = resets ? now : max(state.decidedThrough, now)
+            state.decidedThrough = max(state.decidedThrough, now)
             state.since = state.decidedThrough
             state.unknownThrough = nil
         } else if !isSame {

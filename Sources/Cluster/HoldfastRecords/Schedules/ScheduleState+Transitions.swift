@@ -220,11 +220,6 @@ extension ScheduleState {
         if let historyLimit { self.trimHistory(to: historyLimit) }
     }
 
-    /// Returns whether only a wrong clock can have decided ticks through `time`.
-    static func isFar(_ time: WallTime, after now: WallTime) -> Bool {
-        time.milliseconds > now.milliseconds + 60_000
-    }
-
     /// Restarts the schedule at `now`.
     ///
     /// Ticks that were due while the job was stopped never run.

@@ -47,12 +47,12 @@ extension InvariantChecker {
         }
         let old = before.schedule ?? ScheduleState(since: now.since)
         if now.decidedThrough < old.decidedThrough {
-            // Only a job that was removed may be defined again with earlier ticks (C7).
-            let isRedeclared =
+            // Only a user who resumes a blocked schedule may repeat its ticks (C7).
+            let isResumed =
                 now.outcomes.last {
                     $0.kind == .redefined
                 }.map { $0.first == $0.last && $0.last == now.since } ?? false
-            guard before.job?.spec.schedule == nil || isRedeclared else {
+            guard before.schedule == nil || before.isScheduled && isResumed else {
                 self.fail(
                     .oneOutcomePerTick,
                     "\(key) goes back from \(old.decidedThrough) to \(now.decidedThrough)")
