@@ -143,14 +143,20 @@ struct ResumeCommand: ParsableCommand {
     func run() throws {
         let client = try self.connection.client()
         let jobs = try JobSelection(self.keys, to: "resume", client, where: \.canBePaused)
-        try jobs.forEach { try self.resume($0, inWindow: jobs.windowKeys.contains($0), client) }
+        try jobs.forEach {
+            let wasPaused = jobs.statuses[$0].map { $0.pausedBy != nil } ?? true
+            try self.resume(
+                $0, inWindow: jobs.windowKeys.contains($0), wasPaused: wasPaused, client)
+        }
         try jobs.forEachLateJob(client, where: \.canBePaused) {
-            try self.resume($0, inWindow: true, client)
+            try self.resume($0, inWindow: true, wasPaused: true, client)
         }
         jobs.listRemaining("paused", until: "resume", \.pausedBy)
     }
 
-    private func resume(_ key: Key, inWindow: Bool, _ client: HoldfastClient) throws {
+    private func resume(_ key: Key, inWindow: Bool, wasPaused: Bool, _ client: HoldfastClient)
+        throws
+    {
         let request = EndpointRequest(.resumeSchedule, key.text).with(.inWindow, inWindow)
         guard let timer = try client.unlessQueue(key, request) else {
             return try self.options.show(
@@ -166,7 +172,8 @@ struct ResumeCommand: ParsableCommand {
             timer.state == .stopped
             ? ", but the job is stopped; run '\(start)' to start it"
             : timer.next.map { "; next run: \($0)" } ?? ""
-        try self.options.show(timer, "resumed the schedule of '\(key)'\(next)")
+        let result = wasPaused ? "resumed the schedule of '\(key)'" : "'\(key)' is not paused"
+        try self.options.show(timer, result + next)
         if !inWindow { client.noteSkippedTicks(of: key, zone: timer.timeZone) }
     }
 }
