@@ -15,7 +15,6 @@ extension MutationTest {
             (.c41ExitIsAwaited, [.droppedJobEndsFirst]),
             (.c41MigrationComesFirst, [.droppedJobEndsFirst]),
             (.c41PruningIsProtected, [.droppedJobEndsFirst]),
-            (.c41StagedCreationIsMember, [.droppedJobEndsFirst, .setIsExact]),
             (.c41PlanAwaitsStaging, [.droppedJobEndsFirst, .setIsExact]),
             (.c41CacheCatchesUp, [.droppedJobEndsFirst, .setIsExact]),
             (.c37SuccessorIsFound, [.droppedJobEndsFirst]),
@@ -237,6 +236,13 @@ extension MutationTest {
         },
         Self.scripted(.c37RollbackRaisesNoRole, "an operator rolls back", .deploymentIsHarmless) {
             Self.deployAndUndo([Jobs.database], as: .operator, &$0)
+        },
+        Self.scripted(.c41StagedCreationIsMember, "a new job waits for another", .setIsExact) {
+            var waiting = Jobs.release(1, of: [Jobs.otherJob], after: Jobs.newJob)
+            waiting[0].1.set = "shop:jobs.yaml"
+            $0.apply(waiting + Jobs.release(1, of: [Jobs.newJob], hasHost: false))
+            $0.simulation.run(for: .seconds(1))
+            $0.expectDroppedBeforeCreation(Jobs.otherJob, from: "shop:jobs.yaml")
         },
         Self.scripted(.x2FenceOutlastsStaging, "a deletion overtakes a batch", .laterDeploymentWins)
         {

@@ -95,6 +95,16 @@ package struct DeploymentScenario {
         self.simulation.checker.fail(.stopsDoNotOverlap, "\(key) was stopped too early")
     }
 
+    /// Requires that a job is not yet created, and that files without it would drop it from its set.
+    package mutating func expectDroppedBeforeCreation(_ key: Key, from set: String) {
+        guard let cache = self.simulation.controllers.agents[1]?.cache else { return }
+        let plan = JobSetPlan(
+            DeploymentRequest(self.options, [], nonce: 0), JobSets([set], declaring: []), cache,
+            cache.deployments, at: cache.health.clusterTime)
+        if self.simulation.chosen(key)?.job == nil, plan.dropped == [key] { return }
+        self.simulation.checker.fail(.setIsExact, "the staged job \(key) is not dropped")
+    }
+
     /// Waits until all deployments have ended, and requires that the last one has this state.
     package mutating func awaitEnd(as state: Deployment.State) {
         let hasEnded = self.simulation.run(within: .seconds(90)) {
