@@ -120,8 +120,8 @@ package struct TickAudit: Sendable {
 
     /// Checks that no tick has two outcomes.
     ///
-    /// A job that was deleted and defined again is checked separately for each definition, because
-    /// it may repeat tick times after the clock was set back.
+    /// The history is checked separately after each restart of the schedule, because `resume`
+    /// repeats tick times after the clock was set back.
     private mutating func checkNoDuplicates(
         _ key: Key, _ outcomes: [TickOutcome], _ state: ScheduleState
     ) {

@@ -144,17 +144,17 @@ struct ResumeCommand: ParsableCommand {
         let client = try self.connection.client()
         let jobs = try JobSelection(self.keys, to: "resume", client, where: \.canBePaused)
         try jobs.forEach {
-            let wasPaused = jobs.statuses[$0].map { $0.pausedBy != nil } ?? true
-            try self.resume(
-                $0, inWindow: jobs.windowKeys.contains($0), wasPaused: wasPaused, client)
+            let inWindow = jobs.windowKeys.contains($0)
+            let changesNothing = inWindow && jobs.statuses[$0]?.pausedBy == nil
+            try self.resume($0, inWindow: inWindow, changesNothing: changesNothing, client)
         }
         try jobs.forEachLateJob(client, where: \.canBePaused) {
-            try self.resume($0, inWindow: true, wasPaused: true, client)
+            try self.resume($0, inWindow: true, changesNothing: false, client)
         }
         jobs.listRemaining("paused", until: "resume", \.pausedBy)
     }
 
-    private func resume(_ key: Key, inWindow: Bool, wasPaused: Bool, _ client: HoldfastClient)
+    private func resume(_ key: Key, inWindow: Bool, changesNothing: Bool, _ client: HoldfastClient)
         throws
     {
         let request = EndpointRequest(.resumeSchedule, key.text).with(.inWindow, inWindow)
@@ -172,7 +172,7 @@ struct ResumeCommand: ParsableCommand {
             timer.state == .stopped
             ? ", but the job is stopped; run '\(start)' to start it"
             : timer.next.map { "; next run: \($0)" } ?? ""
-        let result = wasPaused ? "resumed the schedule of '\(key)'" : "'\(key)' is not paused"
+        let result = changesNothing ? "'\(key)' is not paused" : "resumed the schedule of '\(key)'"
         try self.options.show(timer, result + next)
         if !inWindow { client.noteSkippedTicks(of: key, zone: timer.timeZone) }
     }

@@ -142,8 +142,10 @@ struct EnvironmentFileScanner {
         guard try !self.insertEarlierValue() else { return true }
         if self.startsWithOwnName {
             self.doubt(
-                "write out the value that the variable takes from itself, because a job inherits "
-                    + "none; single quotes keep the '$'")
+                self.value(of: self.name) == nil
+                    ? "write out the value that the variable takes from itself, because a job inherits "
+                        + "none; single quotes keep the '$'"
+                    : "write ${NAME}, with braces, to extend the value of an earlier line")
         }
         return false
     }

@@ -110,6 +110,8 @@ extension EndToEndTests {
                 try cluster.expectCommand("holdfast timers | grep '^new .*paused'")
                 try cluster.expectCommand("holdfast start '*'", prints: "old")
                 try cluster.expectCommand("holdfast resume '*'", prints: "broken")
+                try cluster.retryUntilSuccess(
+                    "holdfast resume '*' | grep \"'report' is not paused\"")
                 try cluster.expectCommand(
                     "holdfast whereis web --timeout 20s && holdfast ps old | grep stopped "
                         + "&& test \"$(holdfast timers | grep paused | cut -d ' ' -f 1)\" = broken "
