@@ -237,10 +237,10 @@ extension MutationTest {
         Self.scripted(.c37RollbackRaisesNoRole, "an operator rolls back", .deploymentIsHarmless) {
             Self.deployAndUndo([Jobs.database], as: .operator, &$0)
         },
-        Self.scripted(.c41StagedCreationIsMember, "a new job waits for another", .setIsExact) {
-            var waiting = Jobs.release(1, of: [Jobs.otherJob], after: Jobs.newJob)
+        Self.scripted(.c41StagedCreationIsMember, "a new job awaits a migration", .setIsExact) {
+            var waiting = Jobs.release(2, of: [Jobs.otherJob])
             waiting[0].1.set = "shop:jobs.yaml"
-            $0.apply(waiting + Jobs.release(1, of: [Jobs.newJob], hasHost: false))
+            $0.apply(waiting + Jobs.release(2, of: [Jobs.migration], hasHost: false))
             $0.simulation.run(for: .seconds(1))
             $0.expectDroppedBeforeCreation(Jobs.otherJob, from: "shop:jobs.yaml")
         },
