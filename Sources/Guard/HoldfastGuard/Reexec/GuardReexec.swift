@@ -28,6 +28,15 @@ enum GuardReexec {
                 "cannot reload the guard; all jobs were killed", why: why,
                 next: "start the guard again", status)
         }
+        CurrentProcess.evictCodePages()
+        // The first process image has already logged any missing privileges.
+        try? CurrentProcess.lockMemory()
+        loop.enforce()
+        Self.warmUp(loop)
+        // The exec has restored all capabilities if the guard runs as root.
+        GuardProgram.dropCapabilities()
+        GuardLog.write(
+            "reloaded the guard", ["children": "\(loop.machine.liveCount)"])
         loop.run()
         GuardLog.write("ended")
     }
@@ -60,9 +69,6 @@ enum GuardReexec {
             inherited: saved.listener, lock: saved.lock, path: saved.options.socketPath)
         let launcher = try ChildLauncher(openFileLimits: saved.openFileLimits)
         let restoredStrategy = try Self.strategy(saved)
-        CurrentProcess.evictCodePages()
-        // The first process image has already logged any missing privileges.
-        try? CurrentProcess.lockMemory()
         let setup = GuardProcessSettings(
             options: saved.options, parentID: saved.parentID, openFileLimits: saved.openFileLimits,
             latencies: saved.latencies, program: Reexec.executablePath, arguments: arguments)
@@ -71,12 +77,6 @@ enum GuardReexec {
             signals: SignalFD(), setup: setup,
             kernelTimer: kernelTimer, vmReading: saved.vmReading)
         try loop.restore(saved)
-        loop.enforce()
-        Self.warmUp(loop)
-        // The exec has restored all capabilities if the guard runs as root.
-        GuardProgram.dropCapabilities()
-        GuardLog.write(
-            "reloaded the guard", ["children": "\(loop.machine.liveCount)"])
         return loop
     }
 
