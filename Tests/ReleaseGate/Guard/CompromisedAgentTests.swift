@@ -236,7 +236,13 @@ struct CompromisedAgentTests: GuardSuite {
             let spec = LaunchSpecs.shell("a", "sleep 60")
             try agent.send(.launch(spec))
             try agent.send(.stop(spec.name, immediately: true))
-            #expect(try agent.waitForExit(of: spec.name).cause == .stopped)
+            // A launch that is still queued never starts.
+            try agent.wait { report in
+                guard case .exited(spec.name, let exit) = report else {
+                    return report == .refused(spec.name, .fenced)
+                }
+                return exit.cause == .stopped
+            }
         }
     }
 
