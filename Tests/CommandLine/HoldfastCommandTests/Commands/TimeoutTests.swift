@@ -99,17 +99,18 @@ struct TimeoutTests {
                     ], input: line[0] == "each" ? "1\n2\n3\n4\n" : CommandTests.jobs)
                 return (line, agent, process)
             }
-            // The timeout of `apply` is for each wait, so every answer in time starts it again.
+            // The timeout of a deployment is for each wait, so every answer in time starts it again.
+            let deploys = { (line: [String]) in ["apply", "restart"].contains(line[0]) }
             let answers: Double = fault == .slow ? 8 : fault == .thawing ? 1 : 0
-            for (line, agent, process) in runs.filter({ $0.0[0] != "apply" })
-                + runs.filter({ $0.0[0] == "apply" })
+            for (line, agent, process) in runs.filter({ !deploys($0.0) })
+                + runs.filter({ deploys($0.0) })
             {
                 let result = process.waitForExit(within: 20)
                 agent.stop()
                 #expect(result.status == 0, "\(line) did not end")
                 #expect(!result.output.contains("invalid command line"), "\(result.output)")
                 // The timeout, the grace period, and time to start eight processes.
-                let limit = 5.5 + (line[0] == "apply" ? answers * 1.8 : 0)
+                let limit = 5.5 + (deploys(line) ? answers * 1.8 : 0)
                 timeLimit.expect(.now - start, below: .seconds(limit), "\(line): \(result.output)")
             }
         }
