@@ -180,7 +180,8 @@ struct DepartureController: Controller {
         case .check: return .departure(.check)
         case .drain: return .drain(host, HostRecord.Drain(until: nil))
         case .stopRuns: return .departure(.stopRuns)
-        case .releaseSession: return .departure(.releaseSession)
+        case .releaseSession:
+            return .departure(.releaseSession(precedesRemoval: intent.steps.contains(.remove)))
         case .revokeInvitations:
             // An earlier value would revive the invitations that were created under it.
             intent.revocation[0] &+= 1

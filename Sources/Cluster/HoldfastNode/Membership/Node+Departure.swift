@@ -10,7 +10,10 @@ package enum DepartureRequest: Equatable, Sendable {
     /// Starts nothing more on this host, and waits until its runs have stopped.
     case stopRuns
     /// Kills the remaining processes, and waits until the guard has no session.
-    case releaseSession
+    ///
+    /// Before its own removal, the host also withdraws an offer to vote. That needs a quorum, which
+    /// a removed or stranded host never gets.
+    case releaseSession(precedesRemoval: Bool)
     /// Lets this host open a session and start runs again.
     case resume
     /// Waits until other hosts have taken over the vote of a removed host.
@@ -62,7 +65,7 @@ extension Node {
         switch request {
         case .check, .resume: return true
         // The peers reject a removed non-voter, which would then not learn that it is needed.
-        case .releaseSession where mayBecomeVoter:
+        case .releaseSession(precedesRemoval: true) where mayBecomeVoter:
             self.withdrawOffer()
             return false
         case .stopRuns: return self.runs.stopAll(&self.outbox)

@@ -47,10 +47,10 @@ struct UnknownOutcomeTests {
         #expect(cluster.value(of: "x", at: self.a) == settled)
     }
 
-    @Test("M22: A reconfiguration of unknown outcome cannot name a host that has left")
-    func sleepingReconfiguration() throws {
+    /// Returns a cluster in which a reconfiguration that names `leaver` has an unknown outcome.
+    private func offeringVote(of leaver: HostName) throws -> TestCluster {
         var cluster = try TestCluster.withNonVoters()
-        let (leaver, isProposed) = (name("d"), SharedFlag())
+        let isProposed = SharedFlag()
         cluster.run(for: .seconds(5))
         cluster.shouldDeliver = { [a = self.a] envelope, from, to in
             switch envelope.message {
@@ -63,7 +63,28 @@ struct UnknownOutcomeTests {
         }
         #expect(cluster.perform(.setVoters(1, [leaver]), at: self.a) == .membership(.unknown))
         cluster.run(for: .seconds(10))
-        let response = cluster.perform(.departure(.releaseSession), at: leaver)
+        return cluster
+    }
+
+    @Test("M22: An offer to vote does not keep a host that cannot remove itself")
+    func strandedOffer() throws {
+        let leaver = name("d")
+        var cluster = try self.offeringVote(of: leaver)
+        cluster.isolate(leaver)
+        cluster.run(for: .seconds(30))
+        let response = cluster.perform(
+            .departure(.releaseSession(precedesRemoval: false)), at: leaver)
+        #expect(
+            response
+                == cluster.hosts[leaver]?.node?.value.configuration.map { .membership(.done($0)) })
+    }
+
+    @Test("M22: A reconfiguration of unknown outcome cannot name a host that has left")
+    func sleepingReconfiguration() throws {
+        let leaver = name("d")
+        var cluster = try self.offeringVote(of: leaver)
+        let response = cluster.perform(
+            .departure(.releaseSession(precedesRemoval: true)), at: leaver)
         #expect(
             response
                 == cluster.hosts[leaver]?.node?.value.configuration.map { .membership(.done($0)) })
