@@ -1,7 +1,18 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
+/// Warnings are errors in a debug build with the tested compiler. Another compiler has other
+/// warnings, which must not stop a build. SwiftPM ignores this level in a dependency from a URL.
+func warningLevel() -> WarningLevel {
+    #if compiler(>=6.3) && compiler(<6.4)
+        .error
+    #else
+        .warning
+    #endif
+}
+
 let settings: [SwiftSetting] = [
+    .treatAllWarnings(as: warningLevel(), .when(configuration: .debug)),
     .enableUpcomingFeature("ExistentialAny"),
     .enableUpcomingFeature("InternalImportsByDefault"),
     // Copies of large values are compiled inline. By default they look up type metadata at run
@@ -26,7 +37,8 @@ func cModule(_ location: String, exclude: [String] = []) -> Target {
     .target(
         name: name(at: location), path: "Sources/\(location)", exclude: exclude,
         cSettings: [
-            .unsafeFlags(["-Wall", "-Wextra"]),
+            .enableWarning("all"), .enableWarning("extra"),
+            .treatAllWarnings(as: warningLevel(), .when(configuration: .debug)),
             .define("_FORTIFY_SOURCE", to: "2", .when(configuration: .release)),
         ])
 }
@@ -54,7 +66,7 @@ func program(
         ])
 }
 
-/// Links a program statically, and in a build by `Tests/Scripts/build` also position independent.
+/// Links a program statically, and in a build by `units/build` also position independent.
 ///
 /// glibc cannot start such a program with the run path that SwiftPM adds, and only the command line can disable that.
 let staticLinking =
@@ -569,7 +581,7 @@ if Context.environment["HOLDFAST_GATE"] != nil {
                 "HoldfastGuardClient",
                 "HoldfastGuardCore", "HoldfastJSON", "HoldfastLinux", "HoldfastRunCore",
                 "HoldfastSpec",
-            ], path: "Tests/Benchmark", exclude: ["README.md"]),
+            ], path: "Tests/Benchmark", exclude: ["README.md", "Scripts"]),
     ]
     // The benchmark starts its servers with the harness of the tests, and Swift Testing has no static library.
     for target in package.targets

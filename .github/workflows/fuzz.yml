@@ -25,7 +25,7 @@ jobs:
             Package.resolved
             !.build/gate
           key: fuzz-${{ runner.arch }}-${{ hashFiles('Package.swift', 'units/dependencies.txt', '.github/workflows/*') }}
-      - run: Tests/Scripts/run-fuzzer 3600
+      - run: Tests/ReleaseGate/Checks/run-fuzzer 3600
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         if: failure()
         with:

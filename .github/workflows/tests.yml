@@ -42,5 +42,5 @@ jobs:
           key: protocol-${{ runner.arch }}-${{ hashFiles('Package.swift', 'units/dependencies.txt', '.github/workflows/*') }}
       - run: Tests/Scripts/install-dependencies
       - name: Compile the targets of the gate
-        run: HOLDFAST_GATE=1 Tests/Scripts/build --build-tests
+        run: HOLDFAST_GATE=1 units/build --build-tests
       - run: Tests/gate mutants models simulation

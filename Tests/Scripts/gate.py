@@ -28,15 +28,15 @@ STAGES = {"pool": 2 * len(os.sched_getaffinity(0)) + 1, "compute": 2, "quiet": 3
 # --- Inputs. A directory stands for the files in it.
 
 PROGRAMS = ["Package.swift", "units/dependencies.txt", "units/package", "units/Programs",
-            "Tests/Scripts/build", "Tests/Support/Headers",
+            "units/build", "units/headers",
             *(str(path.relative_to(pool.ROOT)) for path in sorted(pool.ROOT.glob("Sources/*/"))
               if path.is_dir() and path.name != "Documentation")]
 PACKAGED = ["LICENSE", "Sources", "units", "examples"]
 MACHINES = [*PACKAGED, "Tests/Scripts/systemd-machines.sh"]
-ANSIBLE = [*MACHINES, "Tests/Scripts/ansible-control-node.sh"]
+ANSIBLE = [*MACHINES, "Tests/ReleaseGate/Checks/ansible-control-node.sh"]
 SIMULATOR = [f"Tests/Support/{name}"
              for name in ("Simulation", "Linearizability", "MemoryStore", "ModelChecking", "holdfast-simulate")]
-HARNESS = ["Tests/Support", "Tests/Golden", "Tests/Scripts/port-test-peer", "Tests/Scripts/flood-handshakes",
+HARNESS = ["Tests/Support", "Tests/Golden", "Tests/Support/Peers/port-test-peer", "Tests/Support/Peers/flood-handshakes",
            "units", "examples"]
 EVERYDAY_TESTS = [str(path.relative_to(pool.ROOT)) for path in sorted(pool.ROOT.glob("Tests/*"))
                   if path.name not in ("ReleaseGate", "Scripts")] + ["Tests/Scripts/testlist.py"]
@@ -100,7 +100,7 @@ def background(command, inputs, builds):
 
 def on_debian_13(command, weight=1):
     """Returns a check whose machines run Debian 13."""
-    check = script("pool", command, [*MACHINES, "Tests/Scripts/make-debian-13"], ("package", "Debian 13"), weight)
+    check = script("pool", command, [*MACHINES, "Tests/ReleaseGate/Checks/make-debian-13"], ("package", "Debian 13"), weight)
     return dataclasses.replace(check, name=f"{check.name} (Debian 13)",
                                environment={"HOLDFAST_MACHINE_ROOT": str(pool.ROOT / DEBIAN_13)})
 
@@ -108,66 +108,66 @@ def on_debian_13(command, weight=1):
 def script_phases():
     deb, programs = f"{PACKAGE}/holdfast_*.deb", '"$HOLDFAST_PROGRAMS"'
     return {
-        "package": [script("compute", f"Tests/Scripts/check-programs {PACKAGE}", weight=0)],
-        "mutants": [background("Tests/Scripts/run-mutants", [*SIMULATOR, "Tests/ReleaseGate/Mutants"], ())],
+        "package": [script("compute", f"Tests/ReleaseGate/Checks/check-programs {PACKAGE}", weight=0)],
+        "mutants": [background("Tests/ReleaseGate/Checks/run-mutants", [*SIMULATOR, "Tests/ReleaseGate/Mutants"], ())],
         "models": [
             background(".build/release/holdfast-simulate explore all", SIMULATOR, ("simulator",)),
             script("compute", ".build/release/holdfast-slow-tests --testing-library swift-testing",
                    [*SIMULATOR, "Tests/ReleaseGate/Slow", "Tests/Golden/models"], ("simulator", "slow tests"))],
         "simulation": [
-            background("Tests/Scripts/check-seeds .build/release/holdfast-simulate", SIMULATOR, ("simulator",))],
-        "fuzz": [script("compute", "Tests/Scripts/run-fuzzer 15",
+            background("Tests/ReleaseGate/Checks/check-seeds .build/release/holdfast-simulate", SIMULATOR, ("simulator",))],
+        "fuzz": [script("compute", "Tests/ReleaseGate/Checks/run-fuzzer 15",
                         ["Tests/ReleaseGate/Fuzz", "Tests/Golden", "Tests/Support/API", "examples", "units"], ())],
-        "sanitizer": [script("pool", "Tests/Scripts/check-sanitizer",
+        "sanitizer": [script("pool", "Tests/ReleaseGate/Checks/check-sanitizer",
                              [*EVERYDAY_TESTS, "Tests/ReleaseGate/Guard"], ("tests",))],
-        "confined": [script("pool", "Tests/Scripts/check-confined", [*EVERYDAY_TESTS, "Tests/Scripts/run-confined"],
+        "confined": [script("pool", "Tests/ReleaseGate/Checks/check-confined", [*EVERYDAY_TESTS, "Tests/Scripts/run-confined"],
                             ("tests",), weight=3)],
-        "shell": [script("pool", "Tests/Scripts/check-shell", EVERYTHING, ())],
+        "shell": [script("pool", "Tests/ReleaseGate/Checks/check-shell", EVERYTHING, ())],
         "swiftpm": [script("compute", "Tests/Scripts/check-swift-commands", EVERYDAY_TESTS, ())],
-        "disks": [script("pool", f"Tests/Scripts/check-disk-errors {programs}")],
-        "logind": [script("pool", f"Tests/Scripts/check-login-sessions {programs}", MACHINES)],
+        "disks": [script("pool", f"Tests/ReleaseGate/Checks/check-disk-errors {programs}")],
+        "logind": [script("pool", f"Tests/ReleaseGate/Checks/check-login-sessions {programs}", MACHINES)],
         "interruptions": [
-            script("pool", f"Tests/Scripts/check-interruptions {programs} builtin 60 && "
-                           f"Tests/Scripts/check-interruptions {programs} postgresql 60", weight=STAGES["pool"])],
-        "budgets": [script("quiet", f"Tests/Scripts/check-budgets {programs}", weight=STAGES["quiet"])],
+            script("pool", f"Tests/ReleaseGate/Checks/check-interruptions {programs} builtin 60 && "
+                           f"Tests/ReleaseGate/Checks/check-interruptions {programs} postgresql 60", weight=STAGES["pool"])],
+        "budgets": [script("quiet", f"Tests/ReleaseGate/Checks/check-budgets {programs}", weight=STAGES["quiet"])],
         "install": [
-            script("quiet", f"Tests/Scripts/check-package {deb}", MACHINES),
-            script("quiet", f"Tests/Scripts/check-address {deb}", MACHINES),
-            script("quiet", f"Tests/Scripts/compare-systemd {deb}", MACHINES),
-            *(script("pool", " && ".join(f"Tests/Scripts/check-upgrade {shlex.quote(earlier)} {deb} {engine}"
+            script("quiet", f"Tests/ReleaseGate/Checks/check-package {deb}", MACHINES),
+            script("quiet", f"Tests/ReleaseGate/Checks/check-address {deb}", MACHINES),
+            script("quiet", f"Tests/ReleaseGate/Checks/compare-systemd {deb}", MACHINES),
+            *(script("pool", " && ".join(f"Tests/ReleaseGate/Checks/check-upgrade {shlex.quote(earlier)} {deb} {engine}"
                                          for engine in ("builtin", "postgresql")), MACHINES, weight=2)
               for earlier in [os.environ.get("HOLDFAST_EARLIER_PACKAGE")] if earlier),
-            script("pool", f"Tests/Scripts/check-boot-order {deb}", MACHINES),
-            script("pool", f"Tests/Scripts/check-rpm {PACKAGE}/*.rpm", MACHINES),
-            script("pool", f"Tests/Scripts/check-tarballs {PACKAGE}/*.tar.gz", PACKAGED)],
+            script("pool", f"Tests/ReleaseGate/Checks/check-boot-order {deb}", MACHINES),
+            script("pool", f"Tests/ReleaseGate/Checks/check-rpm {PACKAGE}/*.rpm", MACHINES),
+            script("pool", f"Tests/ReleaseGate/Checks/check-tarballs {PACKAGE}/*.tar.gz", PACKAGED)],
         "release": [
-            script("pool", f"Tests/Scripts/check-release {PACKAGE}", ANSIBLE),
-            script("pool", f"Tests/Scripts/check-ansible-layouts {deb}", ANSIBLE),
+            script("pool", f"Tests/ReleaseGate/Checks/check-release {PACKAGE}", ANSIBLE),
+            script("pool", f"Tests/ReleaseGate/Checks/check-ansible-layouts {deb}", ANSIBLE),
             script("pool", f"units/site {OUT.resolve()}/site", [*PACKAGED, "README.md"], ())],
-        "limits": [script("compute", "Tests/Scripts/check-limits", ["Tests/Scripts/check-limits-guest", "units"])],
-        "manual": [script("pool", f"Tests/Scripts/check-manual {deb}", [*MACHINES, "README.md"], weight=3)],
+        "limits": [script("compute", "Tests/ReleaseGate/Checks/check-limits", ["Tests/ReleaseGate/Checks/check-limits-guest", "units"])],
+        "manual": [script("pool", f"Tests/ReleaseGate/Checks/check-manual {deb}", [*MACHINES, "README.md"], weight=3)],
         "systems": [
-            script("pool", f"Tests/Scripts/check-requirements {PACKAGE} {DEBIAN_13}",
-                   [*PACKAGED, "Tests/Scripts/system-versions.txt"], ("package", "Debian 13")),
-            script("pool", f"Tests/Scripts/check-podman {deb} 4", MACHINES),
-            on_debian_13(f"Tests/Scripts/check-podman {deb} 5"),
-            on_debian_13(f"Tests/Scripts/check-mail {deb}"),
-            on_debian_13(f"Tests/Scripts/check-system-services {deb}"),
-            on_debian_13(f"Tests/Scripts/check-manual {deb} "
+            script("pool", f"Tests/ReleaseGate/Checks/check-requirements {PACKAGE} {DEBIAN_13}",
+                   [*PACKAGED, "Tests/ReleaseGate/Checks/system-versions.txt"], ("package", "Debian 13")),
+            script("pool", f"Tests/ReleaseGate/Checks/check-podman {deb} 4", MACHINES),
+            on_debian_13(f"Tests/ReleaseGate/Checks/check-podman {deb} 5"),
+            on_debian_13(f"Tests/ReleaseGate/Checks/check-mail {deb}"),
+            on_debian_13(f"Tests/ReleaseGate/Checks/check-system-services {deb}"),
+            on_debian_13(f"Tests/ReleaseGate/Checks/check-manual {deb} "
                          "Sources/Documentation/how-to/{external-store,containers,alerts}.md", weight=3)],
         "interfaces": [
-            script("pool", f"Tests/Scripts/check-clients {programs}", ["Tests/Support/Conformance", "units/wheel"]),
+            script("pool", f"Tests/ReleaseGate/Checks/check-clients {programs}", ["Tests/Support/Conformance", "units/wheel"]),
             *(dataclasses.replace(
-                script(stage, f"Tests/Scripts/check-client-installs {programs} {language}",
+                script(stage, f"Tests/ReleaseGate/Checks/check-client-installs {programs} {language}",
                        ["Sources/Documentation/how-to/applications.md"]), name=f"check-client-installs ({language})")
               for stage, language in (("pool", "python"), ("pool", "go"), ("compute", "swift"))),
-            script("quiet", f"Tests/Scripts/check-client-costs {programs}", ["Tests/Support/Conformance"]),
-            script("pool", f"Tests/Scripts/check-dashboard {programs}",
-                   ["Tests/Scripts/check-dashboard-browser", "examples"]),
-            script("pool", f"Tests/Scripts/check-openapi {programs}", ["Tests/Golden/openapi.json"]),
-            script("compute", "Tests/Scripts/check-library-docs && Tests/Scripts/check-library-api",
-                   ["Tests/Scripts/check-library-api", "units/swift-api.txt"], ("library",)),
-            script("compute", f"Tests/Scripts/check-library-example {programs}", ["examples/migration"])],
+            script("quiet", f"Tests/ReleaseGate/Checks/check-client-costs {programs}", ["Tests/Support/Conformance"]),
+            script("pool", f"Tests/ReleaseGate/Checks/check-dashboard {programs}",
+                   ["Tests/ReleaseGate/Checks/check-dashboard-browser", "examples"]),
+            script("pool", f"Tests/ReleaseGate/Checks/check-openapi {programs}", ["Tests/Golden/openapi.json"]),
+            script("compute", "Tests/ReleaseGate/Checks/check-library-docs && Tests/ReleaseGate/Checks/check-library-api",
+                   ["Tests/ReleaseGate/Checks/check-library-api", "units/swift-api.txt"], ("library",)),
+            script("compute", f"Tests/ReleaseGate/Checks/check-library-example {programs}", ["examples/migration"])],
     }
 
 
@@ -255,7 +255,7 @@ def test_checks(phase, known, selection, is_debug):
 # --- Builds. Each does nothing if its result is up to date.
 
 def build_commands(checks, builds_tools):
-    release = "Tests/Scripts/build -c release --static-swift-stdlib --product"
+    release = "units/build -c release --static-swift-stdlib --product"
     targets = ",".join(sorted({test.target for check in checks if "tests" in check.builds for test in check.tests}))
     return {
         "package": f"""
@@ -266,16 +266,16 @@ def build_commands(checks, builds_tools):
             dpkg-deb -x {PACKAGE}/holdfast_*.deb {PACKAGE}/root
             install -D -t {PACKAGE}/programs {PACKAGE}/root/usr/{{bin,sbin}}/*
             sources >{PACKAGE}/sources""",
-        "Debian 13": f"Tests/Scripts/make-debian-13 {DEBIAN_13}",
+        "Debian 13": f"Tests/ReleaseGate/Checks/make-debian-13 {DEBIAN_13}",
         "simulator": f"{release} holdfast-simulate",
         # The slow tests link dynamically, but the shared modules name two libraries that are only static.
         "slow tests": "LIBRARY_PATH=$(swiftc -print-target-info -static-stdlib | grep -o -m1 '/.*/swift_static/linux') "
                       f"{release} holdfast-slow-tests",
-        "library": "Tests/Scripts/build --target Holdfast",
+        "library": "units/build --target Holdfast",
         # The tests are not optimized, and share their build with Tests/run. Only a build of all targets
         # includes the benchmarks and the other tools that no test starts.
-        "tests": ("" if builds_tools else f"HOLDFAST_TESTS={targets} ") + "Tests/Scripts/build --build-tests",
-        "optimized tests": f"HOLDFAST_TESTS={','.join(OPTIMIZED)} Tests/Scripts/build -c release --build-tests "
+        "tests": ("" if builds_tools else f"HOLDFAST_TESTS={targets} ") + "units/build --build-tests",
+        "optimized tests": f"HOLDFAST_TESTS={','.join(OPTIMIZED)} units/build -c release --build-tests "
                            "--scratch-path .build/optimized -Xswiftc -enable-testing",
     }
 

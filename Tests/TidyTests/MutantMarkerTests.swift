@@ -1,6 +1,6 @@
 import Testing
 
-/// Checks the source markers from which `Tests/Scripts/run-mutants` builds mutants of the protocol rules.
+/// Checks the source markers from which `Tests/ReleaseGate/Checks/run-mutants` builds mutants of the protocol rules.
 @Suite("Mutant markers")
 struct MutantMarkerTests {
     /// Returns the mutant names in the sources, each with the location of one of its markers.

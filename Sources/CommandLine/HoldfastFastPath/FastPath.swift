@@ -48,7 +48,8 @@ package struct FastPath {
         }
         let message =
             "error: cannot execute " + path + ": " + ErrnoText.text(reason)
-            + "\nhint: install holdfast-cli in the same directory as holdfast\n"
+            + "\nhint: install holdfast-cli in the same directory as holdfast."
+            + " In a source tree, 'swift build' builds both.\n"
         _ = write(STDERR_FILENO, message, message.utf8.count)
         _exit(commandStatus ?? ExitStatusCode.system.rawValue)
     }

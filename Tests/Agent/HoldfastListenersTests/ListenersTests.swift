@@ -9,7 +9,7 @@ import Testing
 
 /// Checks that listening sockets survive agent restarts, using a fake file descriptor store.
 ///
-/// `Tests/Scripts/check-package` covers systemd's real store.
+/// `Tests/ReleaseGate/Checks/check-package` covers systemd's real store.
 @Suite("Listening sockets across restarts")
 final class ListenersTests {
     /// A file descriptor store that keeps duplicates of descriptors, as systemd does.

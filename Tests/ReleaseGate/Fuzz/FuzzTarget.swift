@@ -32,7 +32,7 @@ struct FuzzTarget: Sendable {
     ///
     /// - Returns: The encoded result, or `nil` if the value has no canonical encoding.
     let roundTrip: @Sendable ([UInt8]) throws -> [UInt8]?
-    /// Returns valid inputs, in addition to those of `Tests/Scripts/run-fuzzer`.
+    /// Returns valid inputs, in addition to those of `Tests/ReleaseGate/Checks/run-fuzzer`.
     var seeds: @Sendable () throws -> [[UInt8]] = { [] }
 
     init(name: String, _ roundTrip: @escaping @Sendable ([UInt8]) throws -> [UInt8]?) {
@@ -81,7 +81,7 @@ struct FuzzTarget: Sendable {
 
     /// The targets, grouped by the source of their input.
     ///
-    /// The seed inputs in `Tests/Scripts/run-fuzzer` select a target by its index in a group.
+    /// The seed inputs in `Tests/ReleaseGate/Checks/run-fuzzer` select a target by its index in a group.
     static let groups: [String: [FuzzTarget]] = [
         "strangers": Self.unauthenticatedPeers, "hosts": Self.hosts, "records": Self.records,
         "requests": Self.requests, "files": Self.files, "guard": Self.guardFrames,

@@ -2,7 +2,7 @@
 ///
 /// A case is named after the clause that it disables, and its prefix is the rule's number. The
 /// comment on a case describes the faulty behavior. In the sources, a marker comment with the same
-/// name precedes the code that implements the clause. `Tests/Scripts/run-mutants` enables each mutant in turn.
+/// name precedes the code that implements the clause. `Tests/ReleaseGate/Checks/run-mutants` enables each mutant in turn.
 /// If no test fails, the clause is untested.
 package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     /// A proposer proceeds with promises from a minority, so it can miss a chosen value.

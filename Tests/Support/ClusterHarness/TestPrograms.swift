@@ -61,7 +61,7 @@ enum TestPrograms {
             [ ! -e "$build/$name" ] || install "$build/$name" "$3"
         done
         ldd "$3"/holdfast* $(ls "$3"/example-* 2>/dev/null) | awk '$3 ~ /swift/ { print $3 }' | sort -u | xargs install -t "$3"
-        install "$2/Tests/Scripts/port-test-peer" "$3/peer"
+        install "$2/Tests/Support/Peers/port-test-peer" "$3/peer"
         tar -C "$2" --exclude=.build -c examples | tar -C "$3" -x --no-same-owner
         mkdir "$3/python"
         cp -r "$2/Sources/Clients/python/holdfast" "$2/Tests/Support/Conformance/actor.py" \

@@ -8,7 +8,7 @@ import Testing
 
 /// Tests log forwarding with a fake journal.
 ///
-/// `Tests/Scripts/check-package` tests the real systemd journal.
+/// `Tests/ReleaseGate/Checks/check-package` tests the real systemd journal.
 @Suite("Journal forwarder")
 struct JournalForwarderTests {
     @Test(

@@ -68,7 +68,8 @@ extension EndToEndTests {
                 let ports = (cluster.hosts.map(\.port) + [apiPort]).map { "\($0)" }.joined(
                     separator: " ")
                 let script =
-                    #filePath.split(separator: "/ReleaseGate/")[0] + "/Scripts/flood-handshakes"
+                    #filePath.split(separator: "/ReleaseGate/")[0]
+                    + "/Support/Peers/flood-handshakes"
                 let flood = try ChildProcess(
                     ["/bin/sh", "-c", "cd \(cluster.scratch.path) && exec \(script) 60 \(ports)"],
                     output: cluster.scratch.path + "/flood.log")

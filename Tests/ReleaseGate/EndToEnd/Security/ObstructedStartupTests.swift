@@ -10,7 +10,7 @@ extension EndToEndTests {
     /// Tests that an unprivileged user cannot block an agent's startup by holding its ports or
     /// locking its files.
     ///
-    /// The hosts have no systemd file descriptor store, as after a boot. `Tests/Scripts/check-package` tests
+    /// The hosts have no systemd file descriptor store, as after a boot. `Tests/ReleaseGate/Checks/check-package` tests
     /// the store.
     @Suite(
         "An unprivileged user cannot prevent an agent from starting",
