@@ -370,4 +370,14 @@ struct AlertControllerTests {
         self.voters.run(30)
         #expect(self.voters.reasons == [["host h3 is down"]])
     }
+
+    @Test("A task that fails while its queue is briefly deleted is reported")
+    mutating func brieflyDeletedQueue() throws {
+        self.voters.run(5)
+        self.voters.change(self.queue) { $0.job = nil }
+        try self.voters.fail(task: "a", in: self.queue)
+        self.voters.declare(self.queue) { $0.queue = QueuePolicy() }
+        self.voters.run(40)
+        #expect(self.voters.tasks == [["a"]])
+    }
 }

@@ -97,9 +97,19 @@ struct EntryTests {
         #expect(cluster.responses[id] == .unknown)
     }
 
-    @Test("P9: A forwarded change is not assumed to be absent from a record that is found later")
-    func forwardedChangeHasConservativeMarker() throws {
-        var cluster = try TestCluster.serving()
+    /// Returns the latest attempt of `a` to change an entry.
+    private func attempt(_ entry: EntryID, _ recorder: MessageRecorder) throws -> UInt64 {
+        let all = recorder.messages.compactMap { sent -> UInt64? in
+            guard sent.from == self.a,
+                case .prepare(let attempt, entry.register, _) = sent.message
+            else { return nil }
+            return attempt
+        }
+        return try #require(all.last)
+    }
+
+    /// Isolates `a`, and preempts its change of an entry whose primary is `b`.
+    private func preempt(_ cluster: inout TestCluster) throws -> (MessageRecorder, EntryID) {
         let recorder = MessageRecorder()
         cluster.shouldDeliver = recorder.isolating(self.a)
         let entries = (0..<100).lazy.map { EntryID(key: key("e\($0)")) }
@@ -114,27 +124,61 @@ struct EntryTests {
         _ = cluster.submit(
             .changeEntry(entry, .delete(EntryDeletion(at: Self.time)), within: nil), at: self.a)
         cluster.run(for: .milliseconds(20))
-        func attempt() throws -> UInt64 {
-            let all = recorder.messages.compactMap { sent -> UInt64? in
-                guard sent.from == self.a,
-                    case .prepare(let attempt, entry.register, _) = sent.message
-                else { return nil }
-                return attempt
-            }
-            return try #require(all.last)
-        }
         for voter in [self.b, name("c")] {
             let winner = Ballot(counter: cluster.baseCounter + 5, incarnation: 1)
-            cluster.inject(.nack(attempt: try attempt(), promised: winner), from: voter, to: self.a)
+            cluster.inject(
+                .nack(attempt: try self.attempt(entry, recorder), promised: winner), from: voter,
+                to: self.a)
         }
         cluster.run(for: .milliseconds(20))
+        return (recorder, entry)
+    }
+
+    @Test("P18: A change is not forwarded over a congested link")
+    func congestedPrimary() throws {
+        var cluster = try TestCluster.serving()
+        cluster.latency = { _, _ in .milliseconds(120) }
+        let isCongested = cluster.run(
+            until: {
+                $0.hosts[self.a]?.node?.value.failureDetector.roundTrip(to: self.b)?.isCongested
+                    == true
+            },
+            within: .seconds(3))
+        try #require(isCongested)
+        let (recorder, _) = try self.preempt(&cluster)
+        #expect(self.forwardedAttempts(recorder).isEmpty)
+    }
+
+    @Test("P7: A change that its primary has not proposed is proposed again, with a known outcome")
+    func forwardedInVain() throws {
+        var cluster = try TestCluster.serving()
+        let (recorder, entry) = try self.preempt(&cluster)
+        let attempt = try #require(self.forwardedAttempts(recorder).first)
+        cluster.inject(.forwardResponse(attempt: attempt, .notProposed), from: self.b, to: self.a)
+        cluster.run(for: .milliseconds(20))
+        let change = cluster.hosts[self.a]?.node?.value.proposals.states[entry.register]?.queue
+            .first
+        #expect(try #require(change).firstProposed == nil)
+    }
+
+    private func forwardedAttempts(_ recorder: MessageRecorder) -> [UInt64] {
+        recorder.messages.compactMap { sent in
+            if case .forwardEntry(let attempt, _, _, _) = sent.message { attempt } else { nil }
+        }
+    }
+
+    @Test("P9: A forwarded change is not assumed to be absent from a record that is found later")
+    func forwardedChangeHasConservativeMarker() throws {
+        var cluster = try TestCluster.serving()
+        let (recorder, entry) = try self.preempt(&cluster)
         cluster.loseForwardedChange(recorder, of: self.a, at: self.b)
         cluster.run(for: .milliseconds(20))
         let minorityValue = Accepted(
             ballot: Ballot(counter: cluster.baseCounter + 4, incarnation: 1),
             value: self.record("x", version: 10, by: [1, 2, 3]).bytes)
         cluster.inject(
-            .promise(attempt: try attempt(), accepted: minorityValue), from: self.b, to: self.a)
+            .promise(attempt: try self.attempt(entry, recorder), accepted: minorityValue),
+            from: self.b, to: self.a)
         cluster.run(for: .milliseconds(20))
         let change = cluster.hosts[self.a]?.node?.value.proposals.states[entry.register]?.queue
             .first

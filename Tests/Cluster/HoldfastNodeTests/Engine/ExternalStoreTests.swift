@@ -815,4 +815,62 @@ struct ExternalStoreTests {
             cluster.perform(.setVoters(3, []), at: a)
                 == .membership(.refused(.voterIsAutomatic(.etcd))))
     }
+
+    @Test("The voter asks the other hosts for their clocks (C7)")
+    func clockSources() throws {
+        var cluster = try self.cluster(standbys: 0)
+        let recorder = MessageRecorder()
+        cluster.shouldDeliver = recorder.deliveringAll
+        cluster.run(for: .seconds(12))
+        var asked: Set<HostName> = []
+        for sent in recorder.messages where sent.from == a {
+            if case .clock(_, _, true, _) = sent.message { asked.insert(sent.to) }
+        }
+        #expect(asked == [b, c])
+    }
+
+    @Test("A host whose clock is left behind adopts the voter's cluster time (C7)")
+    func timekeeper() throws {
+        var cluster = try self.cluster(standbys: 0)
+        cluster.clockSkewMilliseconds = [a: 3_600_000, b: 3_600_000]
+        cluster.run(for: .seconds(30))
+        let time = try unwrap(
+            cluster.hosts[c]?.node?.value.clock.wall(at: cluster.currentTime(of: c)))
+        #expect(abs(time.milliseconds - cluster.currentTime(of: a).wall.milliseconds) < 100)
+    }
+
+    @Test("A second recovery does not reserve the store for the cluster that it replaces (V10)")
+    func secondRecovery() throws {
+        var cluster = try self.cluster(standbys: 0)
+        cluster.store = .init()
+        cluster.run(for: .seconds(15))
+        try cluster.changeMembership(.recover(lost: []), at: a)
+        cluster.run(for: .seconds(20))
+        cluster.crashAgent(a)
+        cluster.store = .init()
+        cluster.start(a)
+        cluster.run(for: .seconds(15))
+        let old = try unwrap(cluster.hosts[a]?.node?.value.configuration)
+        try #require(old.isRecovered && cluster.store.head == nil)
+        // The host polls the store while it writes the recovery.
+        cluster.diskDelay = .seconds(1)
+        _ = cluster.submit(.recover(lost: []), at: a)
+        _ = cluster.run(until: { $0.store.head != nil }, within: .seconds(10))
+        #expect(try self.head(cluster).cluster != old.cluster)
+    }
+
+    @Test("A standby whose disk hangs does not use a takeover that is only a swap (D6, V4)")
+    func hungSuccessor() throws {
+        var cluster = try self.cluster(standbys: 1)
+        cluster.crashMachine(a)
+        _ = cluster.run(until: { (try? self.head($0))?.state == .loading }, within: .seconds(10))
+        cluster.hangingDisks = [b]
+        let isSealing = cluster.run(
+            until: { $0.hosts[b]?.node?.value.membership.isSealing == true }, within: .seconds(1))
+        cluster.cutFromStore = [b]
+        cluster.deliver(.diskStalled(true), to: b, after: .zero)
+        cluster.run(for: .milliseconds(100))
+        #expect(try isSealing && self.head(cluster).state == .loading)
+        #expect([b, c].map { cluster.voterNames(at: $0) } == ["a", "a"])
+    }
 }

@@ -81,4 +81,20 @@ struct DormantScheduleTests {
         cluster.run(for: .seconds(15))
         #expect(self.keys.allSatisfy { cluster.runners(of: $0) == [self.worker] })
     }
+
+    @Test(
+        "Timers are set again after a brief change of the time",
+        arguments: [-5000, 0, 5000] as [Int64])
+    func briefChange(step: Int64) {
+        let now = TestCluster().currentTime
+        let other = EventTime(
+            clocks: now.clocks, wall: WallTime(milliseconds: now.wall.milliseconds + step))
+        var clock = ClusterClock(
+            settings: NodeSettings(
+                host: self.voter, incarnation: 1, labels: [], address: "", lease: .defaults()))
+        for time in [now, other, now] { clock.recordTimer(at: time) }
+        var outbox = Outbox(host: self.voter, randomness: SeededRandom(seed: 1), now: now)
+        let isChanged = clock.broadcast([], [], asking: [], &outbox)
+        #expect(isChanged == (step != 0))
+    }
 }

@@ -390,4 +390,55 @@ struct SessionAndRunRaceTests {
         cluster.run(for: .seconds(1))
         #expect(cluster.failures == [.unreadableConfiguration])
     }
+
+    @Test("S11: An unconfirmed renewal of an earlier session does not block the next session")
+    func unconfirmedRenewalIsForgotten() throws {
+        var cluster = try TestCluster.serving()
+        let stopped = cluster.hosts[self.a]?.guardProcess
+        // Renewals get no response until the session has ended.
+        cluster.hosts[self.a]?.guardProcess = nil
+        let isClosed = cluster.run(
+            until: { [a] in $0.hosts[a]?.node?.value.localSessionID == nil }, within: .seconds(30))
+        try #require(isClosed)
+        cluster.hosts[self.a]?.guardProcess = stopped
+        let isBack = cluster.run(until: { [a] in $0.isServing(a) }, within: .seconds(5))
+        #expect(isBack)
+    }
+
+    @Test("G7: The runs in a guard's hello are not adopted again by the next session")
+    func runsAreAdoptedOnce() throws {
+        var cluster = try TestCluster.serving()
+        let host = try self.declare(self.spec, in: &cluster)
+        cluster.crashAgent(host)
+        cluster.start(host)
+        cluster.run(for: .seconds(1))
+        _ = cluster.perform(.change(self.job, .stop), at: host)
+        cluster.run(for: .seconds(1))
+        let epoch = try #require(cluster.hosts[host]?.node?.value.localSessionID?.epoch)
+        cluster.shouldDeliver = { _, from, to in from != host && to != host }
+        cluster.run(for: .seconds(20))
+        cluster.shouldDeliver = { _, _, _ in true }
+        let isNext = cluster.run(
+            until: { $0.hosts[host]?.node?.value.localSessionID?.epoch ?? 0 > epoch },
+            within: .seconds(20))
+        try #require(isNext)
+        #expect(cluster.hosts[host]?.node?.value.runs.liveCount == 0)
+    }
+
+    @Test("S3: A newer record of an expired session does not end the attempts to close it")
+    func learnedRecordKeepsPreVote() throws {
+        var cluster = try TestCluster.serving()
+        cluster.shouldDeliver = { envelope, _, _ in
+            if case .preClose = envelope.message { false } else { true }
+        }
+        cluster.crashMachine(self.a)
+        cluster.run(for: .seconds(20))
+        let register = RegisterID.session(of: self.a)
+        var node = try #require(cluster.hosts[self.b]?.node)
+        let open = try unwrap(node.value.learner.value(of: register))
+        let ballot = Ballot(counter: open.ballot.counter + 7, incarnation: 9)
+        node.value.learn(register, Accepted(ballot: ballot, value: open.value))
+        let isScheduled = node.value.outbox.timers.isSet(.closePreVote(self.a))
+        #expect(isScheduled)
+    }
 }

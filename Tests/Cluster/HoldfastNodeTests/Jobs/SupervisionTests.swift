@@ -260,6 +260,22 @@ struct SupervisionTests {
         cluster.run(for: .seconds(1))
         #expect(cluster.runners(of: self.app).contains { $0 != self.a })
     }
+
+    @Test("C32: The age of a run does not include the restart delay before it")
+    func ageExcludesDelay() throws {
+        var cluster = try TestCluster.serving()
+        var spec = JobSpec(command: ["/bin/job"])
+        spec.restart.delay = .seconds(5)
+        _ = cluster.perform(.change(self.app, .declare(spec)), at: self.a)
+        cluster.run(for: .seconds(1))
+        let host = try #require(cluster.runners(of: self.app).first)
+        cluster.exit(self.app, on: host, code: 1)
+        _ = cluster.run(until: { $0.launches.count == 2 }, within: .seconds(15))
+        cluster.run(for: .milliseconds(100))
+        let cached = try unwrap(cluster.hosts[self.a]?.node?.value.cache.keys[self.app])
+        try #require(cached.record.holder != nil && cached.record.delay > .seconds(1))
+        #expect(cluster.currentTime.clocks.holderElapsed(since: cached.learnedAt) < .seconds(1))
+    }
 }
 
 extension TestCluster {

@@ -71,4 +71,31 @@ struct CompleteCacheTests {
         #expect(cluster.perform(.syncAll, at: self.e) == .synced)
         #expect(cluster.hosts[self.e]?.node?.value.cache.keys.count == Self.count)
     }
+
+    @Test("A voter that was asked for all records keeps them after it loses its vote")
+    func formerVoterSubscribes() throws {
+        var cluster = try TestCluster.serving()
+        cluster.run(for: .seconds(4))
+        #expect(cluster.perform(.syncAll, at: self.c) == .synced)
+        try cluster.changeMembership(.setVoters(1, [self.a]), at: self.a)
+        cluster.run(for: .seconds(5))
+        #expect(cluster.hosts[self.c]?.node?.value.isCacheComplete == true)
+    }
+
+    @Test("A waiting request gets a response although its host loses its vote")
+    func readerOfFormerVoter() throws {
+        var cluster = try TestCluster.serving()
+        cluster.crashAgent(self.c)
+        // The end of the ballot scan would also answer the request.
+        cluster.shouldDeliver = { envelope, _, to in
+            if case .listBallotsResponse = envelope.message { to != self.c } else { true }
+        }
+        cluster.start(self.c)
+        cluster.run(for: .seconds(4))
+        let request = cluster.submit(.syncAll, at: self.c)
+        try cluster.changeMembership(.setVoters(1, [self.a]), at: self.a)
+        try #require(cluster.responses[request] == nil)
+        cluster.run(for: .seconds(12))
+        #expect(cluster.voterNames(at: self.c) == "a" && cluster.responses[request] == .noQuorum)
+    }
 }

@@ -541,4 +541,84 @@ struct MembershipTests {
             #expect(self.get("x\(number)", &cluster, at: self.d) == "x\(number)")
         }
     }
+
+    @Test("M3: An activation of another version gets no response")
+    func staleActivationIsIgnored() throws {
+        var cluster = try TestCluster.serving()
+        let current = try unwrap(cluster.hosts[self.a]?.node?.value.configuration)
+        let acceptor = try #require(cluster.hosts[self.b]?.disk.acceptor)
+        let old = current.version - 1
+        let cases: [(PeerMessage, Bool)] = [
+            (.activated(version: old, base: 0), false), (.probe(sequence: 1), true),
+        ]
+        for (message, isAnswered) in cases {
+            let recorder = MessageRecorder()
+            cluster.shouldDeliver = recorder.deliveringAll
+            let envelope = Envelope(
+                cluster: current.cluster, version: old, acceptor: acceptor,
+                receiverWatermark: 0, messages: [message])
+            cluster.deliver(.received(envelope, from: self.b), to: self.a, after: .zero)
+            cluster.run(for: .seconds(1))
+            #expect(
+                recorder.messages.contains { $0.message == .configuration(current) } == isAnswered)
+        }
+    }
+
+    @Test("M12: A replaced voter that returns is addressed only while it is needed")
+    func replacedVoterIsAddressedIfNeeded() throws {
+        var cluster = try TestCluster.serving()
+        let old = try #require(cluster.hosts[self.c]?.disk.acceptor)
+        let fresh = Identifier128(high: 9, low: 9)
+        cluster.crashMachine(self.c)
+        cluster.run(for: .seconds(10))
+        let admission = AdmissionRequest(
+            host: self.c, acceptor: fresh, address: "c:1", replaces: self.c)
+        _ = cluster.perform(.admit(admission), at: self.a)
+        func addressee() -> AcceptorID? {
+            cluster.inject(.probe(sequence: 1), from: self.c, to: self.a, seen: 0)
+            cluster.run(for: .milliseconds(10))
+            return cluster.hosts[self.a]?.node?.value.directory(of: self.c)
+        }
+        #expect(addressee() == fresh)
+        cluster.crashMachine(self.b)
+        cluster.run(for: .seconds(8))
+        #expect(addressee() == old)
+
+        // Without b, only the old c completes a majority of the previous voters.
+        let isAsked = SharedFlag()
+        cluster.shouldDeliver = { envelope, _, _ in
+            if case .transferRequest = envelope.message, envelope.receiver == old {
+                isAsked.isSet = true
+            }
+            return true
+        }
+        let current = try unwrap(cluster.hosts[self.a]?.node?.value.configuration)
+        let next = current.next(
+            voters: current.voters.filter { $0.host == self.a }, desiredVoterCount: 1)
+        cluster.inject(.configuration(next), from: self.b, to: self.a)
+        cluster.run(for: .seconds(2))
+        #expect(isAsked.isSet)
+    }
+
+    @Test("M5: A removed sole voter that restarts still transfers its rows")
+    func removedSoleVoterRestarts() throws {
+        var cluster = try self.bootstrap([self.a, self.b])
+        self.join(self.b, &cluster, through: self.a)
+        self.put("x", &cluster, at: self.a)
+        cluster.run(for: .seconds(4))
+        let version = try unwrap(cluster.hosts[self.a]?.node?.value.configuration).version
+        cluster.shouldDeliver = { envelope, _, _ in
+            if case .transferPage = envelope.message { envelope.version == version } else { true }
+        }
+        try cluster.changeMembership(.remove(self.a), at: self.b)
+        let isSealed = cluster.run(
+            until: { $0.voterNames(at: self.a) == "b" && $0.voterNames(at: self.b) == "b" },
+            within: .seconds(10))
+        try #require(isSealed)
+        cluster.crashAgent(self.a)
+        cluster.start(self.a)
+        cluster.heal()
+        self.expectVoters([self.b], &cluster)
+        #expect(self.get("x", &cluster, at: self.b) == "x")
+    }
 }

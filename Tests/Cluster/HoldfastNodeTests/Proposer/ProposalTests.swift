@@ -74,8 +74,15 @@ struct ProposalTests {
         let requests = keys.map { cluster.submit(.change($0, .declare(self.spec)), at: self.a) }
         for _ in 0..<80 {
             for attempt in earlier {
-                cluster.inject(.promise(attempt: attempt, accepted: nil), from: self.b, to: self.a)
-                cluster.inject(.accepted(attempt: attempt), from: self.b, to: self.a)
+                // The restarted host does not vote yet (D4), so a majority needs both others.
+                for response in [
+                    PeerMessage.promise(attempt: attempt, accepted: nil),
+                    .accepted(attempt: attempt),
+                ] {
+                    for voter in [self.b, self.c] {
+                        cluster.inject(response, from: voter, to: self.a)
+                    }
+                }
             }
             cluster.run(for: .milliseconds(20))
         }

@@ -368,4 +368,18 @@ struct ReplicaTests {
         #expect(self.status(cluster, self.a)?.removedAt != nil && !cluster.isServing(self.a))
         #expect(cluster.value(of: "x", at: self.b) == "new")
     }
+
+    @Test("A recovery stores an unchanged record under its own ballot (R6, X4)")
+    func unchangedRecordIsRewritten() throws {
+        var cluster = try self.cluster([self.a, self.b])
+        cluster.set("x", to: "1", at: self.a)
+        let ballot = Ballot(counter: 1 << 50, incarnation: 1)
+        let rows = RecoveryRowChanges(
+            of: try unwrap(cluster.hosts[self.a]?.node?.value.acceptor), hosts: [], ballot: ballot,
+            time: cluster.currentTime.wall
+        ).rows
+        #expect(
+            rows.first { $0.register == EntryID(key: key("x")).register }?.accepted.ballot == ballot
+        )
+    }
 }

@@ -176,6 +176,11 @@ final class DeploymentTests {
         try self.run(command)
         #expect(try self.keys() == ["new"])
         #expect(try self.run("undo old", status: 1).contains("'old' would run beside 'new'"))
+        // A return that is reverted does not make the successor any older.
+        try self.write("b.yaml", jobs: "{old: {start: automatic, ready: notify}}")
+        try self.run("apply b.yaml --auto-revert --timeout 1s", status: 1)
+        #expect(try self.keys() == ["new"])
+        #expect(try self.run("undo old", status: 1).contains("'old' would run beside 'new'"))
         try self.run("delete new")
         try self.run("undo old")
     }

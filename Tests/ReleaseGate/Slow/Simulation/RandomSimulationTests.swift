@@ -118,4 +118,26 @@ import Testing
         }
         #expect(found)
     }
+
+    @Test(
+        "C32: Moves in a large pool overlap no further than I40 allows",
+        arguments: 1...12 as ClosedRange<UInt64>)
+    func largePools(seed: UInt64) {
+        var settings = FaultProfile.pools.settings(seed: seed)
+        (settings.keyCount, settings.hasTemplate) = (8 + Int(seed % 6), true)
+        var simulation = Simulation(settings)
+        simulation.runToEnd()
+        #expect(simulation.violation == nil)
+    }
+
+    @Test(
+        "The invariants hold with a witness",
+        arguments: [FaultProfile.controllers, .members, .supervision])
+    func witness(profile: FaultProfile) {
+        var settings = profile.settings(seed: 1)
+        settings.hasWitness = true
+        var simulation = Simulation(settings)
+        simulation.runToEnd()
+        #expect(simulation.violation == nil)
+    }
 }

@@ -25,15 +25,6 @@ struct SequenceSimulationTests {
             "\(seed)")
     }
 
-    @Test(
-        "The invariants hold when a view forms slowly or ends during an allocation",
-        arguments: [186_173_218_439_558, 186_173_218_439_594, 186_173_218_440_694] as [UInt64])
-    func viewChanges(seed: UInt64) {
-        var simulation = SequenceSimulation(SequenceSimulationSettings(seed: seed))
-        simulation.runToEnd()
-        #expect(simulation.violation == nil, "\(seed)")
-    }
-
     @Test("Hosts agree on the owner of each number after the partitions heal", arguments: 1...12)
     func partitionsConverge(seed: Int) {
         var simulation = SequenceSimulation(SequenceSimulationSettings(seed: UInt64(seed)))

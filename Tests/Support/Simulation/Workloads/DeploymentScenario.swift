@@ -70,15 +70,50 @@ package struct DeploymentScenario {
 
     /// Rolls back some jobs and their pools, unless that is refused.
     package mutating func undo(_ keys: Key...) {
-        guard let cache = self.simulation.controllers.agents[1]?.cache,
-            let jobs = try? RollbackGroup.plan(
-                undoing: keys.map(\.group), to: nil, as: self.options.role, cache,
-                at: cache.health.clusterTime)
-        else { return self.simulation.checker.checkRefusedUndo(of: keys.map(\.group)) }
+        guard let jobs = self.planUndo(keys) else {
+            return self.simulation.checker.checkRefusedUndo(of: keys.map(\.group))
+        }
+        self.sendUndo(jobs)
+    }
+
+    private func planUndo(_ keys: [Key]) -> [DeploymentRequest.Job]? {
+        guard let cache = self.simulation.controllers.agents[1]?.cache else { return nil }
+        return try? RollbackGroup.plan(
+            undoing: keys.map(\.group), to: nil, as: self.options.role, cache,
+            at: cache.health.clusterTime)
+    }
+
+    private mutating func sendUndo(_ jobs: [DeploymentRequest.Job]) {
         let options = self.options
         (self.options.kind, self.options.revertsOnFailure) = (.undo, false)
         self.send(jobs)
         self.options = options
+    }
+
+    /// Applies all files of a set with `--prune`, and returns the reason if that is refused.
+    package mutating func refusal(
+        of jobs: [(Key, DeploymentTarget)], pruning set: String, isLast: Bool = true
+    ) -> String? {
+        var sets = JobSets([set], declaring: jobs.map(\.0))
+        sets.prunes = true
+        self.send(jobs.map { .init($0, $1) }, isLast: isLast, sets: sets)
+        return self.lastRefusal
+    }
+
+    /// Plans an undo now, sends it after the open deployment has succeeded, and returns the reason if it is refused.
+    package mutating func refusalOfLateUndo(_ key: Key) -> String? {
+        guard let jobs = self.planUndo([key]) else { return nil }
+        self.awaitEnd(as: .succeeded)
+        self.sendUndo(jobs)
+        return self.lastRefusal
+    }
+
+    private var lastRefusal: String? {
+        if case .refused(let reason)? = self.simulation.deployments.lastResult {
+            "\(reason)"
+        } else {
+            nil
+        }
     }
 
     /// Lets a user stop or delete a job.
@@ -120,10 +155,12 @@ package struct DeploymentScenario {
 
     /// Sends a batch to the second host, and waits for the reply.
     private mutating func send(
-        _ jobs: [DeploymentRequest.Job], isLast: Bool = true, continues: Bool = false
+        _ jobs: [DeploymentRequest.Job], isLast: Bool = true, continues: Bool = false,
+        sets: JobSets? = nil
     ) {
         var request = DeploymentRequest(self.options, jobs, nonce: self.simulation.random.next())
         (request.isLast, request.continues) = (isLast, continues ? self.opened.number : nil)
+        request.sets = sets
         self.simulation.checker.deployments.requests[request.nonce] =
             (continues ? self.opened.jobs : []) + jobs
         self.simulation.deployments.lastResult = nil
