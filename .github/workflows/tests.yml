@@ -23,6 +23,19 @@ jobs:
             !.build/gate
           key: tests-${{ runner.arch }}-${{ hashFiles('Package.swift', 'units/dependencies.txt', '.github/workflows/*') }}
       - run: Tests/run
+      - run: Tests/Scripts/check-swift-commands
+
+  # The standard commands, without the options of the scripts and without a cache.
+  plain:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    container:
+      image: swift:6.3-bookworm@sha256:b9e0e29363c4463ea1726ccc9d9b6a0b37ade2c8794dcec6e2c8fdcf1eef7a99
+    steps:
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+      - run: Tests/Scripts/install-dependencies curl fish python3 python3-jsonschema zsh
+      - run: swift build
+      - run: swift test
 
   # These parts of the gate need no privileges, and are the first to go stale.
   protocol:

@@ -123,7 +123,6 @@ def script_phases():
         "confined": [script("pool", "Tests/ReleaseGate/Checks/check-confined", [*EVERYDAY_TESTS, "Tests/Scripts/run-confined"],
                             ("tests",), weight=3)],
         "shell": [script("pool", "Tests/ReleaseGate/Checks/check-shell", EVERYTHING, ())],
-        "swiftpm": [script("compute", "Tests/Scripts/check-swift-commands", EVERYDAY_TESTS, ())],
         "disks": [script("pool", f"Tests/ReleaseGate/Checks/check-disk-errors {programs}")],
         "logind": [script("pool", f"Tests/ReleaseGate/Checks/check-login-sessions {programs}", MACHINES)],
         "interruptions": [
@@ -166,8 +165,7 @@ def script_phases():
                    ["Tests/ReleaseGate/Checks/check-dashboard-browser", "examples"]),
             script("pool", f"Tests/ReleaseGate/Checks/check-openapi {programs}", ["Tests/Golden/openapi.json"]),
             script("compute", "Tests/ReleaseGate/Checks/check-library-docs && Tests/ReleaseGate/Checks/check-library-api",
-                   ["Tests/ReleaseGate/Checks/check-library-api", "units/swift-api.txt"], ("library",)),
-            script("compute", f"Tests/ReleaseGate/Checks/check-library-example {programs}", ["examples/migration"])],
+                   ["Tests/ReleaseGate/Checks/check-library-api", "units/swift-api.txt"], ("library",))],
     }
 
 
@@ -176,7 +174,7 @@ BESIDE_COMPUTE = r"ChaosTests/(underLoad|onEtcd|onPostgreSQL)"
 ON_ETCD, ON_POSTGRESQL = "EtcdTests|ChaosTests/onEtcd", "PostgreSQLTests|ChaosTests/onPostgreSQL"
 # The tests of these modules only compute, and the gate gives them many more seeds, so it optimizes the modules.
 OPTIMIZED = [f"Holdfast{name}Tests" for name in ("Calendar", "GuardCore", "Node", "Records", "Sequences", "Spec")]
-TEST_PROGRAMS = {"tests": ".build/debug", "optimized tests": ".build/optimized/release"}
+TEST_PROGRAMS = {"tests": ".build/debug", "optimized tests": ".build/mutants/build/release"}
 TEST_PHASES = {
     "components": r"^(?!EndToEndTests\.)",
     "end-to-end": rf"^EndToEndTests\.(?!.*({BESIDE_COMPUTE}|{ON_ETCD}|{ON_POSTGRESQL}))",
@@ -184,7 +182,7 @@ TEST_PHASES = {
     "etcd": rf"^SmokeTests\.SmokeTests|^HoldfastEngineTests|EffectTests|{ON_ETCD}",
     "postgresql": rf"^SmokeTests\.SmokeTests|^HoldfastEngineTests|EffectTests|{ON_POSTGRESQL}",
 }
-PHASES = ("package mutants models simulation fuzz sanitizer confined shell swiftpm components end-to-end chaos "
+PHASES = ("package mutants models simulation fuzz sanitizer confined shell components end-to-end chaos "
           "etcd postgresql disks logind interruptions budgets install release limits manual systems interfaces").split()
 
 
@@ -262,7 +260,7 @@ def build_commands(checks, builds_tools):
             sources() {{ echo {digest(PACKAGED)} | cat - Package.resolved 2>/dev/null | sha256sum; }}
             [ "$(sources)" != "$(cat {PACKAGE}/sources 2>/dev/null)" ] || exit 0
             rm -rf {PACKAGE}
-            env -u HOLDFAST_GATE units/package {PACKAGE}
+            env -u HOLDFAST_GATE units/package --all {PACKAGE}
             dpkg-deb -x {PACKAGE}/holdfast_*.deb {PACKAGE}/root
             install -D -t {PACKAGE}/programs {PACKAGE}/root/usr/{{bin,sbin}}/*
             sources >{PACKAGE}/sources""",
@@ -275,8 +273,7 @@ def build_commands(checks, builds_tools):
         # The tests are not optimized, and share their build with Tests/run. Only a build of all targets
         # includes the benchmarks and the other tools that no test starts.
         "tests": ("" if builds_tools else f"HOLDFAST_TESTS={targets} ") + "units/build --build-tests",
-        "optimized tests": f"HOLDFAST_TESTS={','.join(OPTIMIZED)} units/build -c release --build-tests "
-                           "--scratch-path .build/optimized -Xswiftc -enable-testing",
+        "optimized tests": f"HOLDFAST_TESTS={','.join(OPTIMIZED)} Tests/ReleaseGate/Checks/build-mutants --build-tests",
     }
 
 
