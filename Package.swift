@@ -595,26 +595,13 @@ if Context.environment["HOLDFAST_GATE"] != nil {
     }
 }
 
-// `Tests/Scripts/build-tests` sets this variable to a comma-separated list of test targets. Only
-// they remain, with their dependencies and the programs that they start. No target changes, so a
-// different list recompiles nothing.
+// `Tests/run` and `Tests/gate` set this variable to a comma-separated list of targets. Only they
+// remain, with their dependencies. No target changes, so a different list recompiles nothing.
 if let selection = Context.environment["HOLDFAST_TESTS"] {
-    let cluster = ["HoldfastPrograms", "holdfast-recorder"]
-    let startedPrograms = [
-        "GoldenTests": ["HoldfastPrograms"],
-        "HoldfastCommandTests": ["HoldfastPrograms"],
-        "HoldfastGuardTests": ["holdfast-recorder"],
-        "GuardGateTests": ["holdfast-guard", "holdfast-run", "holdfastd"],
-        "SmokeTests": cluster,
-        "EndToEndTests": cluster + [
-            "conformance-actor", "holdfast-locker", "example-billing", "example-migration",
-        ],
-    ]
     var needed = Set<String>()
     var pending = selection.split(separator: ",").map(String.init)
     while let name = pending.popLast() {
         guard needed.insert(name).inserted else { continue }
-        pending += startedPrograms[name] ?? []
         for case .byNameItem(let dependency, _) in package.targets.filter({ $0.name == name })
             .flatMap(\.dependencies)
         {

@@ -1,3 +1,4 @@
+# Runs every check, whatever has passed elsewhere. Only amd64 is tested and released.
 name: Release gate
 
 on:
@@ -10,9 +11,9 @@ on:
         description: The tag of the release from which the upgrade is tested. The first release has none.
         type: string
     outputs:
-      checksums:
-        description: The SHA-256 sums of the archives that the job `package` uploaded
-        value: ${{ jobs.package.outputs.amd64 }} ${{ jobs.package.outputs.arm64 }}
+      checksum:
+        description: The SHA-256 sum of the archive that the job `package` uploaded
+        value: ${{ jobs.package.outputs.checksum }}
 
 permissions:
   contents: read
@@ -20,43 +21,31 @@ permissions:
 jobs:
   # The tests install programs from PyPI, so the packages are built in a job of their own, and without a cache.
   package:
-    strategy:
-      matrix:
-        include:
-          - {architecture: amd64, runner: ubuntu-24.04}
-          - {architecture: arm64, runner: ubuntu-24.04-arm}
-    runs-on: ${{ matrix.runner }}
+    runs-on: ubuntu-24.04
     timeout-minutes: 60
     container:
       image: swift:6.3-bookworm@sha256:b9e0e29363c4463ea1726ccc9d9b6a0b37ade2c8794dcec6e2c8fdcf1eef7a99
       options: --init
     outputs:
-      amd64: ${{ steps.archive.outputs.amd64 }}
-      arm64: ${{ steps.archive.outputs.arm64 }}
+      checksum: ${{ steps.archive.outputs.checksum }}
     steps:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: rm -f Tests/ReleaseGate/passes.txt
       - run: Tests/gate package
       - id: archive
         run: |
-          tar -cf ${{ matrix.architecture }}.tar Package.resolved .build/gate/package
-          echo "${{ matrix.architecture }}=$(sha256sum <${{ matrix.architecture }}.tar | cut -c -64)" >>"$GITHUB_OUTPUT"
+          tar -cf packages.tar Package.resolved .build/gate/package
+          echo "checksum=$(sha256sum <packages.tar | cut -c -64)" >>"$GITHUB_OUTPUT"
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with:
-          name: packages-${{ matrix.architecture }}
-          path: ${{ matrix.architecture }}.tar
+          name: packages
+          path: packages.tar
 
   gate:
     needs: package
-    strategy:
-      fail-fast: false
-      matrix:
-        include:
-          - {architecture: amd64, runner: ubuntu-24.04, phases: ""}
-          # The instruction budgets and the virtual machine of the phase `limits` exist only for amd64.
-          - {architecture: arm64, runner: ubuntu-24.04-arm, phases: package components end-to-end chaos install release}
-    runs-on: ${{ matrix.runner }}
-    timeout-minutes: 240
+    runs-on: ubuntu-24.04
+    timeout-minutes: 300
     container:
       image: swift:6.3-bookworm@sha256:b9e0e29363c4463ea1726ccc9d9b6a0b37ade2c8794dcec6e2c8fdcf1eef7a99
       # The gate creates namespaces, cgroups and loop devices, and boots systemd.
@@ -76,9 +65,9 @@ jobs:
           key: gate-${{ runner.arch }}-${{ hashFiles('Package.swift', 'units/dependencies.txt', '.github/workflows/*') }}
       - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
         with:
-          name: packages-${{ matrix.architecture }}
+          name: packages
           path: ${{ runner.temp }}
-      - run: tar -xf "$RUNNER_TEMP/${{ matrix.architecture }}.tar"
+      - run: tar -xf "$RUNNER_TEMP/packages.tar"
       - name: Download the earlier release
         if: inputs.earlier
         env:
@@ -86,15 +75,17 @@ jobs:
         run: |
           Tests/Scripts/install-dependencies ca-certificates curl
           curl -fsSL -o .build/earlier.deb \
-            "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/releases/download/$TAG/holdfast_${TAG#v}_${{ matrix.architecture }}.deb"
-      - run: Tests/gate --all ${{ inputs.earlier && '--earlier .build/earlier.deb' || '' }} ${{ matrix.phases }}
+            "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/releases/download/$TAG/holdfast_${TAG#v}_amd64.deb"
+      - run: rm -f Tests/ReleaseGate/passes.txt
+      - run: Tests/gate ${{ inputs.earlier && '--earlier .build/earlier.deb' || '' }}
       - name: Check that the gate tested those packages, and built no others
-        run: tar -df "$RUNNER_TEMP/${{ matrix.architecture }}.tar" .build/gate/package/sources
+        run: tar -df "$RUNNER_TEMP/packages.tar" .build/gate/package/sources
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         if: always()
         with:
-          name: logs-${{ matrix.architecture }}-${{ github.run_attempt }}
+          name: logs-${{ github.run_attempt }}
           include-hidden-files: true
           path: |
             .build/gate/*.log
+            Tests/ReleaseGate/passes.txt
             Tests/ReleaseGate/Fuzz/Found

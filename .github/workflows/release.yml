@@ -71,13 +71,13 @@ jobs:
     steps:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
-        with: {pattern: packages-*, merge-multiple: true, path: archives}
+        with: {name: packages, path: archive}
       - name: Check that no later job has replaced the packages
         env:
-          CHECKSUMS: ${{ needs.gate.outputs.checksums }}
+          CHECKSUM: ${{ needs.gate.outputs.checksum }}
         run: |
-          test "$(sha256sum archives/{amd64,arm64}.tar | cut -c -64 | xargs)" = "$CHECKSUMS"
-          for archive in archives/{amd64,arm64}.tar; do tar -xf "$archive" .build/gate/package; done
+          test "$(sha256sum archive/packages.tar | cut -c -64)" = "$CHECKSUM"
+          tar -xf archive/packages.tar .build/gate/package
       - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
         with: {name: site, path: site}
       - name: Download the previous releases

@@ -56,4 +56,5 @@ jobs:
       - run: Tests/Scripts/install-dependencies
       - name: Compile the targets of the gate
         run: HOLDFAST_GATE=1 units/build --build-tests
+      - run: rm -f Tests/ReleaseGate/passes.txt
       - run: Tests/gate mutants models simulation

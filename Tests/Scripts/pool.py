@@ -14,6 +14,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent.parent
@@ -28,12 +29,14 @@ class Job:
     environment: dict = dataclasses.field(default_factory=dict)
     # The number of workers that the job stands for.
     weight: int = 1
-    # Whether it gets only the processor time that no other process wants.
+    # Whether it gets only the processor time that no other process wants. Such jobs run one at a time.
     is_background: bool = False
     # If there are tests, the command is that of the test program, and it gets a network of its own.
     tests: list = dataclasses.field(default_factory=list)
     # The file that has the output while the job runs, and stays if it is interrupted.
     log: Path | None = None
+    # It is called just before the job starts, and returns a function that the job's process calls.
+    make_preparation: Callable | None = None
     status: int | None = None
     output: str = ""
     seconds: float = 0
@@ -73,7 +76,8 @@ class TestProgram:
                 os.link(file, self.directory / file.name)
         self.command = [self.directory / "holdfastPackageTests.xctest", "--testing-library", "swift-testing"]
         built = subprocess.check_output([*self.command, "--list-tests"], text=True).split()
-        if missed := set(built) - {test.id for test in self.known}:
+        targets = {test.target for test in self.known}
+        if missed := {name for name in built if name.partition(".")[0] in targets} - {test.id for test in self.known}:
             self.__exit__()
             sys.exit("\n".join(["error: correct Tests/Scripts/testlist.py, which does not find these tests:", *missed]))
         return self
@@ -109,7 +113,14 @@ def isolate_network():
 
 class Worker:
     def __init__(self, job):
+        preparation = job.make_preparation and job.make_preparation()
+
         def prepare():
+            # If the pool is killed, the job still removes its machines and mounts.
+            set_parent_death_signal = 1
+            ctypes.CDLL(None).prctl(set_parent_death_signal, ctypes.c_ulong(signal.SIGTERM))
+            if preparation:
+                preparation()
             # A shell's background jobs ignore these signals, and the programs under test would inherit that.
             for number in (signal.SIGINT, signal.SIGQUIT):
                 signal.signal(number, signal.SIG_DFL)
@@ -188,13 +199,16 @@ def stop(workers):
 
 def run(jobs, capacity, echoes=False):
     """Starts the jobs in order while their weights fit the capacity, and yields each one when it has ended."""
-    waiting, workers = list(jobs), []
+    waiting, workers = [job for job in jobs if not job.is_background], []
+    background = [job for job in jobs if job.is_background]
     for number in STOP_SIGNALS:
         if signal.getsignal(number) != signal.SIG_IGN:
             signal.signal(number, lambda number, _: sys.exit(128 + number))
     try:
-        while waiting or workers:
-            while waiting and (not workers or sum(w.job.weight for w in workers) + waiting[0].weight <= capacity):
+        while waiting or background or workers:
+            if background and not any(worker.job.is_background for worker in workers):
+                workers.append(Worker(background.pop(0)))
+            while waiting and sum(w.job.weight for w in workers) + min(waiting[0].weight, capacity) <= capacity:
                 workers.append(Worker(waiting.pop(0)))
             time.sleep(0.1)
             for worker in list(workers):

@@ -12,6 +12,16 @@ from typing import NamedTuple
 TESTS = Path(__file__).resolve().parent.parent
 TYPE = r"^(?P<indent> *)(?:@\w+(?:\(.*\))? |\w+ )*?(?:struct|enum|class|actor|extension) (?P<type>[\w.]+).*(?:\{\}?|,|:.*)$"
 TEST = r"^(?P<level> *)@Test\b(?P<traits>(?s:.*?))\bfunc (?P<name>\w+)\((?P<parameters>(?s:.*?))\)(?:\s+(?:async|throws))*\s+\{"
+CLUSTER_PROGRAMS = ["HoldfastPrograms", "holdfast-recorder"]
+# The programs that the tests of a target start, without depending on them in Package.swift.
+STARTED_PROGRAMS = {
+    "GoldenTests": ["HoldfastPrograms"],
+    "HoldfastCommandTests": ["HoldfastPrograms"],
+    "HoldfastGuardTests": ["holdfast-recorder"],
+    "GuardGateTests": ["holdfast-guard", "holdfast-run", "holdfastd"],
+    "SmokeTests": CLUSTER_PROGRAMS,
+    "EndToEndTests": [*CLUSTER_PROGRAMS, "conformance-actor", "holdfast-locker", "example-billing", "example-migration"],
+}
 
 
 class Test(NamedTuple):
@@ -39,6 +49,11 @@ def target_directories():
     return directories
 
 
+def with_programs(targets):
+    """Returns these test targets and the programs that they start."""
+    return sorted({name for target in targets for name in [target, *STARTED_PROGRAMS.get(target, [])]})
+
+
 def labels(parameters):
     """Returns the argument labels of a parameter list, such as "seed:_:"."""
     flat = re.sub(r"\([^()]*\)|\[[^\[\]]*\]", "", parameters)
@@ -57,10 +72,10 @@ def tests_in(text):
             yield "/".join([*suites, function]), bool(re.search(r"[(,]\s*\.timed\b", match["traits"]))
 
 
-def find():
-    """Returns all tests, with those of the gate if HOLDFAST_GATE is set."""
+def find(targets=None):
+    """Returns the tests of some or all targets, with those of the gate if HOLDFAST_GATE is set."""
     return [Test(f"{target}.{name}", file, directory, is_timed)
-            for target, directory in target_directories().items()
+            for target, directory in target_directories().items() if not targets or target in targets
             for file in sorted(directory.rglob("*.swift"))
             for name, is_timed in tests_in(file.read_text())]
 
