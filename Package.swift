@@ -476,7 +476,7 @@ let package = Package(
                 "HoldfastGuardCore", "HoldfastJSON", "HoldfastLinearizability", "HoldfastNode",
                 "HoldfastPaxos", "HoldfastRecords", "HoldfastRunCore", "HoldfastSequences",
                 "HoldfastSessions", "MemoryStore",
-            ], path: "Tests/Support/Simulation", exclude: ["README.md", "unreached.txt"]),
+            ], path: "Tests/Support/Simulation", exclude: ["README.md"]),
         tool(
             "holdfast-store-writer", ["HoldfastCore", "HoldfastPaxos", "HoldfastStorage"],
             path: "Tests/Support/holdfast-store-writer"),

@@ -1,4 +1,5 @@
-# Runs every check, whatever has passed elsewhere. Only amd64 is tested and released.
+# Repeats the checks, whatever has passed elsewhere. The phase `upgrade` runs only with the input `earlier`.
+# Only amd64 is tested and released.
 name: Release gate
 
 on:

@@ -1,14 +1,20 @@
-"""The builds that checks need. Each does nothing if its result is up to date."""
+"""The builds that checks need."""
 
 from pathlib import Path
 from typing import NamedTuple
 
-from inputs import Inputs
+import pool
+from inputs import Inputs, forget_files
 
 OUT = Path(".build/gate")
 PACKAGE = OUT / "package"
+# The hashes of the inputs from which the packages were built.
+STAMPS = PACKAGE / "sources"
 DEBIAN_13 = OUT / "debian-13"
 CHECKS = "Tests/ReleaseGate/Checks"
+HOW_TO = "Sources/Documentation/how-to"
+# These guides name the programs that the machines with Debian 13 need.
+GUIDES_ON_DEBIAN_13 = [f"{HOW_TO}/{name}.md" for name in ("external-store", "containers", "alerts")]
 
 
 class Build(NamedTuple):
@@ -40,18 +46,27 @@ def stamps(name):
 
 
 def package(*options):
-    """Returns a command that builds the packages, unless the file `sources` lists the first of $stamps."""
     return f"""
-        ! grep -qsx "${{stamps%% *}}" {PACKAGE}/sources || exit 0
         rm -rf {PACKAGE}
         env -u HOLDFAST_GATE units/package {" ".join(options)} {PACKAGE}
         dpkg-deb -x {PACKAGE}/holdfast_*.deb {PACKAGE}/root
-        install -D -t {PACKAGE}/programs {PACKAGE}/root/usr/{{bin,sbin}}/*
-        printf '%s\\n' $stamps >{PACKAGE}/sources"""
+        install -D -t {PACKAGE}/programs {PACKAGE}/root/usr/{{bin,sbin}}/*"""
 
 
-def environment_of(name, targets):
-    return {"stamps": " ".join(stamps(name))} if name in PACKAGED else {"targets": ",".join(sorted(targets))}
+def make(name, targets):
+    """Makes a build, unless it is up to date, and returns its job."""
+    job = pool.Job(name, ["bash", "-ec", BUILDS[name].command], {"targets": ",".join(sorted(targets))}, status=0)
+    forget_files()
+    before = stamps(name) if name in PACKAGED else None
+    if before and STAMPS.exists() and before[0] in STAMPS.read_text().split():
+        return job
+    print(f"Build: {name}", flush=True)
+    [job] = pool.run([job], 1, echoes=True)
+    forget_files()
+    # After an edit during the build, it is unknown what the packages contain.
+    if before and job.status == 0:
+        STAMPS.write_text("".join(f"{stamp}\n" for stamp in before if stamp in stamps(name)))
+    return job
 
 
 RELEASE = "units/build -c release --static-swift-stdlib --product"
@@ -60,7 +75,7 @@ BUILDS = {
     "all packages": Build(package("--all"), INSTALLED + OTHER_FORMATS),
     "package": Build(package(), INSTALLED),
     "programs": Build(package(), STRIPPING),
-    "Debian 13": Build(f"{CHECKS}/make-debian-13 {DEBIAN_13}", [f"{CHECKS}/make-debian-13"]),
+    "Debian 13": Build(f"{CHECKS}/make-debian-13 {DEBIAN_13}", [f"{CHECKS}/make-debian-13", *GUIDES_ON_DEBIAN_13]),
     "simulator": Build(f"{RELEASE} holdfast-simulate", COMPILING),
     "slow tests": Build(f"{RELEASE} holdfast-slow-tests", COMPILING),
     "library": Build("units/build --target Holdfast", COMPILING),

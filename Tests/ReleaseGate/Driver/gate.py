@@ -61,6 +61,9 @@ class Gate:
         self.hashes = {check.key: check.hash() for check in due}
         self.results, self.stage_seconds, self.queues = {}, {}, {}
 
+    def unfinished(self):
+        return [check for check in self.due if check.key not in self.results]
+
     def notice_edits(self, checks):
         inputs.forget_files()
         for check in checks:
@@ -100,13 +103,11 @@ class Gate:
 
     def build(self, name, checks):
         """Makes a build, and returns whether it has succeeded. Otherwise the checks that need it fail."""
-        print(f"Build: {name}", flush=True)
         began = time.monotonic()
-        targets = {target for check in checks for target in check.inputs.targets}
-        command = ["bash", "-ec", BUILDS[name].command]
-        [job] = pool.run([pool.Job(name, command, builds.environment_of(name, targets))], 1, echoes=True)
+        self.notice_edits(self.unfinished())
+        job = builds.make(name, {target for check in checks for target in check.inputs.targets})
         self.stage_seconds["builds"] += time.monotonic() - began
-        self.notice_edits(checks)
+        self.notice_edits(self.unfinished())
         for check in checks if job.status else []:
             check.output = job.output
             check.fail(f"the build '{name}' failed")
@@ -115,14 +116,14 @@ class Gate:
 
     def prepare(self, name, programs):
         """Makes a build, and gives the checks that run its tests their command."""
-        checks = [check for check in self.due if name in check.builds and check.key not in self.results]
+        checks = [check for check in self.unfinished() if name in check.builds]
         if checks and self.build(name, checks) and BUILDS[name].tests:
             program = programs.enter_context(pool.TestProgram(self.known_tests, BUILDS[name].tests))
             for check in checks:
                 check.command = check.command + (program.command_for(check.tests) if check.tests else [])
 
     def run_stage(self, stage):
-        checks = [check for check in self.due if check.stage == stage and check.key not in self.results]
+        checks = [check for check in self.unfinished() if check.stage == stage]
         if not checks:
             return
         print(f"=== {stage}: {len(checks)} checks", flush=True)
@@ -157,6 +158,10 @@ class Gate:
         needed = sorted({name for phase in phases for name in packages.of_phase(phase)})
         if phases and subprocess.run(["Tests/Scripts/install-dependencies", *needed], check=False).returncode:
             sys.exit(1)
+        # The hashes stand for the versions in this file, so no other version may be built.
+        is_pinning = needs_packages or any(inputs.VERSIONS in check.inputs.files() for check in self.due)
+        if is_pinning and subprocess.run(["units/pin-dependencies"], check=False).returncode:
+            sys.exit("error: the gate needs the tested versions of the Swift dependencies; check the network, and try again")
         self.stage_seconds["builds"], built = time.monotonic() - began, set()
         if needs_packages and not self.build("all packages", []):
             return 1

@@ -13,6 +13,7 @@ from pathlib import Path
 import passes
 
 EVERYTHING = [".ci", ".github", "LICENSE", "Package.swift", "README.md", "Sources", "Tests", "examples", "units"]
+VERSIONS = Path("units/dependencies.txt")
 GENERATED = re.compile(r"\.build|\.swiftpm|__pycache__|Package\.resolved|.*\.egg-info")
 
 
@@ -21,7 +22,7 @@ def files_in(path):
     """Returns the files of a directory, or the file itself. The record of passes is never an input."""
     path = Path(path)
     if not path.is_dir():
-        return [] if path in (passes.FILE, passes.NEW_FILE) else [path]
+        return [] if path == passes.FILE else [path]
     return [file for entry in sorted(path.iterdir()) if not GENERATED.fullmatch(entry.name) for file in files_in(entry)]
 
 
@@ -64,8 +65,10 @@ def evaluate_manifest(_content):
     environment = {name: value for name, value in os.environ.items() if not name.startswith("HOLDFAST_")}
     # With a directory of its own, SwiftPM does not wait for a running build.
     with tempfile.TemporaryDirectory() as scratch:
+        # These variables add the gate's targets, and the linker flags of the packaged programs.
+        environment |= {"HOLDFAST_GATE": "1", "HOLDFAST_STATIC_PIE": "1"}
         result = subprocess.run(["swift", "package", "--scratch-path", scratch, "dump-package"], check=False,
-                                env=environment | {"HOLDFAST_GATE": "1"}, stdout=subprocess.PIPE)
+                                env=environment, stdout=subprocess.PIPE)
     return json.loads(result.stdout) if result.returncode == 0 else sys.exit("error: SwiftPM cannot read Package.swift")
 
 
@@ -115,7 +118,7 @@ class Inputs:
         sources = [path for target in with_dependencies(self.targets)
                    for path in self.only.get(target["name"], [target["path"]])]
         _, needs_packages = settings_of(frozenset(self.targets))
-        others = self.paths + (["units/dependencies.txt"] if needs_packages else [])
+        others = self.paths + ([VERSIONS] if needs_packages else [])
         return [(sources_in, path) for path in sources] + [(files_in, path) for path in others]
 
     def files(self):

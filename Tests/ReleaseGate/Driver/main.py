@@ -58,6 +58,10 @@ def parse(arguments):
         usage_error("--update-golden needs the phase models; 'Tests/run --update-golden' rewrites the other files")
     if UPGRADE in phases and not earlier and "--status" not in options:
         usage_error(f"the phase {UPGRADE} needs --earlier with the .deb file of an earlier release")
+    if earlier and (selection or "--debug" in options):
+        usage_error(f"--earlier applies only to the phase {UPGRADE}, which takes no --debug, --filter or --skip")
+    if earlier and phases and UPGRADE not in phases:
+        print(f"note: --earlier applies only to the phase {UPGRADE}, which is not selected", file=sys.stderr)
     if not re.fullmatch("[1-9][0-9]{0,17}", os.environ.get("HOLDFAST_SEED", "1")):
         usage_error("HOLDFAST_SEED must be a number of 1 to 18 digits with no leading zero")
     return phases, selection, options, earlier

@@ -7,7 +7,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 FILE = Path("Tests/ReleaseGate/passes.txt")
-NEW_FILE = FILE.with_suffix(".new")
+# It is outside Tests, which some checks copy meanwhile.
+NEW_FILE = Path(".passes.new")
 # The hash of a check whose last run has not passed.
 NO_PASS = "-"
 

@@ -9,6 +9,8 @@ from builds import (
     COMPILING,
     DEBIAN_13,
     DOCUMENTS,
+    GUIDES_ON_DEBIAN_13,
+    HOW_TO,
     OUT,
     PACKAGE,
     PACKAGED,
@@ -19,12 +21,10 @@ from inputs import EVERYTHING, Inputs, manifest
 from swift_checks import inputs_of_target
 
 DEB, BIN = f"{PACKAGE}/holdfast_*.deb", '"$HOLDFAST_PROGRAMS"'
-HOW_TO = "Sources/Documentation/how-to"
 INSTALLER = "Tests/Scripts/install-dependencies"
 MACHINES = ["Tests/Scripts/systemd-machines.sh"]
 ANSIBLE = [*MACHINES, f"{CHECKS}/ansible-control-node.sh", "examples/ansible"]
 PYTHON, GO, CONFORMANCE = "Sources/Clients/python", "Sources/Clients/go", "Tests/Support/Conformance"
-GUIDES_ON_DEBIAN_13 = [f"{HOW_TO}/{name}.md" for name in ("external-store", "containers", "alerts")]
 SANITIZED = ["GuardGateTests", "SmokeTests", "HoldfastGuardTests", "HoldfastStorageTests", "HoldfastDashboardTests"]
 
 
@@ -57,8 +57,8 @@ def in_background(check):
 
 
 def simulation(profile):
-    check = script("pool", f"check-seeds .build/release/holdfast-simulate {profile}", (), ("simulator",), ["holdfast-simulate"])
-    return in_background(dataclasses.replace(check, name=profile))
+    return in_background(shell(profile, "pool", f"{CHECKS}/check-seeds .build/release/holdfast-simulate {profile}",
+                               Inputs(["holdfast-simulate"], [f"{CHECKS}/check-seeds"]), ("simulator",)))
 
 
 def sanitizer(target):
@@ -135,13 +135,12 @@ def by_phase():
         "manual": [script("pool", f"check-manual {DEB}", [*MACHINES, *DOCUMENTS, "README.md"], weight=3)],
         "systems": [
             script("pool", f"check-requirements {PACKAGE} {DEBIAN_13}",
-                   [f"{CHECKS}/system-versions.txt", f"{HOW_TO}/install.md", *GUIDES_ON_DEBIAN_13],
-                   ("all packages", "Debian 13")),
+                   [f"{CHECKS}/system-versions.txt", f"{HOW_TO}/install.md"], ("all packages", "Debian 13")),
             script("pool", f"check-podman {DEB} 4", MACHINES),
             on_debian_13(f"check-podman {DEB} 5"),
             on_debian_13(f"check-mail {DEB}"),
             on_debian_13(f"check-system-services {DEB}"),
-            on_debian_13(f"check-manual {DEB} {' '.join(GUIDES_ON_DEBIAN_13)}", [*GUIDES_ON_DEBIAN_13, "examples"], weight=3)],
+            on_debian_13(f"check-manual {DEB} {' '.join(GUIDES_ON_DEBIAN_13)}", ["examples"], weight=3)],
         "interfaces": [
             on_programs("pool", "check-clients", paths=[CONFORMANCE, PYTHON, GO, "LICENSE", "units/wheel"]),
             on_programs("pool", "check-client-installs", "python", [applications, PYTHON, "LICENSE"], variant="python"),

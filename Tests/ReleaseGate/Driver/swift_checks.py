@@ -4,6 +4,7 @@ import re
 
 import suites
 import testlist
+from builds import HOW_TO
 from check import STAGES, UPGRADE, Check
 from inputs import EVERYTHING, Inputs, files_in
 
@@ -26,7 +27,7 @@ SHIPPED = {"HoldfastPrograms", "holdfast-guard", "holdfast-run", "holdfastd"}
 
 FORMATS, CONFORMANCE = "Tests/Golden/formats", "Tests/Support/Conformance"
 # TestPrograms.swift copies these files for every cluster.
-CLUSTER = ["examples", "Sources/Clients/python/holdfast", f"{CONFORMANCE}/actor.py", f"{CONFORMANCE}/later-agent",
+CLUSTER = ["Sources/Clients/python/holdfast", f"{CONFORMANCE}/actor.py", f"{CONFORMANCE}/later-agent",
            "Tests/Golden/openapi.json", "Tests/Support/Keys", "Tests/Support/Peers/port-test-peer"]
 # What a module or an end-to-end suite reads outside its own directory.
 READS = {
@@ -44,9 +45,12 @@ READS = {
     "SmokeTests": [*CLUSTER, "Tests/Golden/releases"],
     "TidyTests": EVERYTHING,
     END_TO_END: CLUSTER,
-    "ClientConformanceTests": [CONFORMANCE, "Sources/Clients/go", "Sources/Documentation/how-to/applications.md"],
-    "ConnectionFloodTests": ["Tests/Support/Peers/flood-handshakes"],
+    "ClientConformanceTests": [CONFORMANCE, "Sources/Clients/go", f"{HOW_TO}/applications.md", f"{HOW_TO}/fencing-tokens.md"],
+    "ConnectionFloodTests": ["examples", "Tests/Support/Peers/flood-handshakes"],
     "EffectTests": [f"{CONFORMANCE}/effects.sh"],
+    **{f"{name}Tests": ["examples"] for name in (
+        "ClientCertificate", "Container", "CronWorkerExample", "ObjectIDExample", "Port", "Privilege", "ProjectsExample",
+        "Recipe", "ServiceExample")},
 }
 
 

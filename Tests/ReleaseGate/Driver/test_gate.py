@@ -22,6 +22,12 @@ import main, passes, testlist
 checks = main.all_checks(testlist.find())
 passes.FILE.write_text("".join(f"{check.key}  {check.hash()}  7 s\\n" for check in checks))
 """
+EMPTY_PACKAGE = r"""
+mkdir -p .build/gate/package .build/empty/{DEBIAN,usr/bin,usr/sbin}
+touch .build/empty/usr/{bin/a,sbin/b}
+printf 'Package: a\nVersion: 1\nArchitecture: all\n' >.build/empty/DEBIAN/control
+dpkg-deb -b .build/empty .build/gate/package/holdfast_1.deb
+"""
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("HOLDFAST_")}
 
 
@@ -68,7 +74,8 @@ class Checkout:
 def checkout(tmp_path):
     checkout = Checkout(tmp_path / "first")
     (checkout.path / PASSES).unlink(missing_ok=True)
-    for script in ("Tests/Scripts/install-dependencies", "units/build", "Tests/ReleaseGate/Checks/run-mutants"):
+    for script in ("Tests/Scripts/install-dependencies", "units/build", "units/pin-dependencies",
+                   "Tests/ReleaseGate/Checks/run-mutants"):
         checkout.replace(script)
     return checkout
 
@@ -155,6 +162,18 @@ def test_an_edit_during_a_check_leaves_no_pass(checkout):
     assert checkout.not_green("mutants") == {"mutants run-mutants"}
 
 
+def test_a_package_that_was_built_during_an_edit_is_not_used(checkout):
+    file = "Sources/Cluster/HoldfastNode/Node.swift"
+    checkout.replace("Tests/ReleaseGate/Checks/check-disk-errors")
+    checkout.replace("units/package", f"{EMPTY_PACKAGE}[ -e .build/edited ] || echo | tee .build/edited >>{file}")
+    checkout.gate("disks", status=75)
+    shutil.copy(ROOT / file, checkout.path / file)
+    checkout.gate("disks")
+    assert checkout.count("package") == 2
+    checkout.gate("disks", HOLDFAST_SEED="1")
+    assert checkout.count("package") == 2
+
+
 def test_a_check_that_reads_more_than_its_inputs_fails(checkout):
     checkout.replace("Tests/ReleaseGate/Checks/check-seeds", '[ "$2" != locks ] || head -c 1 README.md')
     assert re.search("not among its inputs.*: README.md", checkout.gate("simulation", status=1))
@@ -165,10 +184,7 @@ def test_the_earlier_package_is_an_input_of_the_upgrade(checkout, tmp_path):
     for name in ("a", "b"):
         (tmp_path / name).write_text(name)
     checkout.replace("Tests/ReleaseGate/Checks/check-upgrade", 'test "$(cat "$1")" = a')
-    checkout.replace("units/package", "mkdir -p .build/gate/package/root/usr/{bin,sbin}; touch .build/gate/package/root/usr/{bin/a,sbin/b}\n"
-                     "mkdir -p .build/empty/DEBIAN\n"
-                     "printf 'Package: a\\nVersion: 1\\nArchitecture: all\\n' >.build/empty/DEBIAN/control\n"
-                     "dpkg-deb -b .build/empty .build/gate/package/holdfast_1.deb")
+    checkout.replace("units/package", EMPTY_PACKAGE)
     checkout.pass_all()
     # The other checks of the upgrade have passed with the package "a", whose checksum begins with these digits.
     lines = (checkout.path / PASSES).read_text().replace("+ ", "+ca978112 ").splitlines(keepends=True)

@@ -21,7 +21,21 @@ enum TestPrograms {
     static var recorder: String { self.directory + "/holdfast-recorder" }
     /// The path of the server and client program that the tests of job ports run.
     static var peer: String { self.directory + "/peer" }
-    static var examples: String { self.directory + "/examples" }
+
+    /// The directory of the examples.
+    ///
+    /// They are copied on first use, so that the other tests do not depend on them.
+    static let examples: String = {
+        let script = """
+            tar -C "$1" --exclude=.build -c examples | tar -C "$2" -x --no-same-owner
+            chmod -R a+rX "$2/examples"
+            """
+        let copier = try? ChildProcess(
+            ["/bin/sh", "-ec", script, "sh", Self.repository, Self.directory],
+            output: Self.directory + "/examples.log", environment: [])
+        return copier?.waitForExit(120) == .exited(0)
+            ? Self.directory + "/examples" : "/cannot-copy-the-examples"
+    }()
 
     static let repository = "/" + #filePath.split(separator: "/").dropLast(4).joined(separator: "/")
 
@@ -62,7 +76,6 @@ enum TestPrograms {
         done
         ldd "$3"/holdfast* $(ls "$3"/example-* 2>/dev/null) | awk '$3 ~ /swift/ { print $3 }' | sort -u | xargs install -t "$3"
         install "$2/Tests/Support/Peers/port-test-peer" "$3/peer"
-        tar -C "$2" --exclude=.build -c examples | tar -C "$3" -x --no-same-owner
         mkdir "$3/python"
         cp -r "$2/Sources/Clients/python/holdfast" "$2/Tests/Support/Conformance/actor.py" \
             "$2/Tests/Support/Conformance/later-agent" "$2/Tests/Golden/openapi.json" "$2"/Tests/Support/Keys/* \

@@ -57,6 +57,8 @@ extension Cluster {
     /// Root runs the script `setup` on each host before the cluster starts. In it, `$examples` is
     /// the directory of the examples.
     static func runOnMachines(setup: String, _ body: (Cluster) throws -> Void) throws {
+        // The copy must exist before the machines overlay it.
+        let examples = TestPrograms.examples
         try Self.run(.init(users: .packaged, isNetworked: true)) { cluster in
             let shared = cluster.scratch.path + "/shared"
             guard mkdir(shared, 0o755) == 0, chmod(shared, 0o755) == 0 else {
@@ -65,7 +67,7 @@ extension Cluster {
             for host in cluster.hosts {
                 host.machine = try TestMachine(for: host, sharing: shared)
                 let result = try cluster.shell(
-                    "set -e; umask 022; examples=\(TestPrograms.examples)\n" + setup, at: host)
+                    "set -e; umask 022; examples=\(examples)\n" + setup, at: host)
                 guard result.status == 0 else { throw HarnessError(result.output) }
             }
             try cluster.start()
