@@ -116,9 +116,6 @@ class Worker:
         preparation = job.make_preparation and job.make_preparation()
 
         def prepare():
-            # If the pool is killed, the job still removes its machines and mounts.
-            set_parent_death_signal = 1
-            ctypes.CDLL(None).prctl(set_parent_death_signal, ctypes.c_ulong(signal.SIGTERM))
             if preparation:
                 preparation()
             # A shell's background jobs ignore these signals, and the programs under test would inherit that.

@@ -17,7 +17,7 @@ CLUSTER_PROGRAMS = ["HoldfastPrograms", "holdfast-recorder"]
 STARTED_PROGRAMS = {
     "GoldenTests": ["HoldfastPrograms"],
     "HoldfastCommandTests": ["HoldfastPrograms"],
-    "HoldfastGuardTests": ["holdfast-recorder"],
+    "HoldfastGuardTests": ["holdfast-guard", "holdfast-run", "holdfastd", "holdfast-recorder"],
     "GuardGateTests": ["holdfast-guard", "holdfast-run", "holdfastd"],
     "SmokeTests": CLUSTER_PROGRAMS,
     "EndToEndTests": [*CLUSTER_PROGRAMS, "conformance-actor", "holdfast-locker", "example-billing", "example-migration"],

@@ -127,9 +127,9 @@ def test_only_the_settings_of_its_own_targets_count(checkout):
 
 
 def test_a_killed_gate_continues_in_another_clone(checkout, tmp_path):
-    # The third profile hangs once.
+    # The third profile hangs once, until the gate is gone.
     checkout.replace("Tests/ReleaseGate/Checks/check-seeds",
-                     f'[ "$(grep -c check-seeds {checkout.runs})" != 3 ] || exec sleep 600')
+                     f'[ "$(grep -c check-seeds {checkout.runs})" != 3 ] || while kill -0 $PPID; do sleep 0.1; done')
     gate = checkout.start("simulation")
     deadline = time.monotonic() + 300
     while checkout.count("check-seeds") < 3:
