@@ -1,8 +1,10 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-/// Warnings are errors in a debug build with the tested compiler. Another compiler has other
-/// warnings, which must not stop a build. SwiftPM ignores this level in a dependency from a URL.
+/// Makes warnings errors in a debug build with the tested compiler.
+///
+/// Another compiler has other warnings, which must not stop a build. SwiftPM ignores this level in
+/// a dependency from a URL.
 func warningLevel() -> WarningLevel {
     #if compiler(>=6.3) && compiler(<6.4)
         .error
