@@ -47,7 +47,7 @@ READS = {
     END_TO_END: CLUSTER,
     "ClientConformanceTests": [CONFORMANCE, "Sources/Clients/go", f"{HOW_TO}/applications.md", f"{HOW_TO}/fencing-tokens.md"],
     "ConnectionFloodTests": ["examples", "Tests/Support/Peers/flood-handshakes"],
-    "EffectTests": [f"{CONFORMANCE}/effects.sh"],
+    "EffectTests": [CONFORMANCE, "Sources/Clients/go"],
     **{f"{name}Tests": ["examples"] for name in (
         "ClientCertificate", "Container", "CronWorkerExample", "ObjectIDExample", "Port", "Privilege", "ProjectsExample",
         "Recipe", "ServiceExample")},
