@@ -79,7 +79,9 @@ struct NonVoterUpdateFeed: Sendable {
     ) {
         guard !hosts.isEmpty else { return }
         self.offers[key] = hosts
-        let waited = Duration.milliseconds(max(0, waited.wholeNanoseconds / 1_000_000))
+        // A receiver reads at most Int32.max milliseconds, which a wrong clock can exceed at a resume.
+        let waited = Duration.milliseconds(
+            Int32(clamping: max(0, waited.wholeNanoseconds / 1_000_000)))
         for host in hosts {
             outbox.send(.offer(key, accepted, waited: waited, share: shares[host]), to: host)
         }
