@@ -28,8 +28,7 @@ extension Node {
             if case .replica(.survey) = envelope.messages[0] {
                 self.outbox.send(.configuration(configuration), to: host)
             }
-            self.peerLiveness.recordForeignMessage(
-                from: host, version: envelope.version, at: self.now.clocks)
+            self.peerLiveness.recordForeignMessage(envelope, from: host, at: self.now.clocks)
             self.recordRejection(
                 of: host, "rejecting messages from \(host): it is in a different cluster")
             return

@@ -118,8 +118,10 @@ extension Node {
     /// configuration version.
     func foreignVersions(at now: ClockReading) -> [HostName: UInt64] {
         let limit = self.settings.lease.leaseDuration * 2
+        // This host may have followed a recovery into that cluster since.
         return self.peerLiveness.foreignMessages.filter {
             now.voterElapsed(since: $0.value.received) < limit
+                && $0.value.cluster != self.configuration?.cluster
         }.mapValues(\.version)
     }
 

@@ -7,8 +7,9 @@ struct PeerLiveness: Sendable {
     private var lastProbeResponses: [HostName: ClockReading] = [:]
     private var rejectionReasons: [HostName: String] = [:]
     /// The time at which each host last sent a message from an unrelated cluster, and that
-    /// cluster's configuration version.
-    private(set) var foreignMessages: [HostName: (received: ClockReading, version: UInt64)] = [:]
+    /// cluster with its configuration version.
+    private(set) var foreignMessages:
+        [HostName: (received: ClockReading, cluster: ClusterID?, version: UInt64)] = [:]
     /// The hosts that have an open session and were reported as unreachable.
     private(set) var suspected: Set<HostName> = []
 
@@ -36,8 +37,10 @@ struct PeerLiveness: Sendable {
         self.foreignMessages[host] = nil
     }
 
-    mutating func recordForeignMessage(from host: HostName, version: UInt64, at now: ClockReading) {
-        self.foreignMessages[host] = (now, version)
+    mutating func recordForeignMessage(
+        _ envelope: Envelope, from host: HostName, at now: ClockReading
+    ) {
+        self.foreignMessages[host] = (now, envelope.cluster, envelope.version)
     }
 
     mutating func recordProbeResponse(from host: HostName, at now: ClockReading) {

@@ -315,6 +315,29 @@ struct ReplicaTests {
             cluster.hosts[self.d]?.node?.value.health(at: cluster.currentTime).isRemoved == false)
     }
 
+    @Test("A lost host that learns of its recovery reports no split brain")
+    func lostHostLearnsOfRecovery() throws {
+        var cluster = try TestCluster.joined([self.a, self.b, self.c])
+        self.crashAndWait([self.b, self.c], &cluster)
+        try self.recover(on: self.a, without: [self.b, self.c], &cluster)
+        cluster.run(for: .seconds(10))
+        let recovered = try unwrap(self.status(cluster, self.a)?.configuration)
+        cluster.isolate(self.c)
+        cluster.start(self.c)
+        cluster.run(for: .seconds(1))
+        for message in [PeerMessage.probe(sequence: 0), .configuration(recovered)] {
+            let envelope = Envelope(
+                cluster: recovered.cluster, version: recovered.version,
+                acceptor: recovered.voters[0].acceptor, messages: [message])
+            cluster.deliver(.received(envelope, from: self.a), to: self.c, after: .zero)
+            cluster.run(for: .milliseconds(100))
+            let health = try unwrap(
+                cluster.hosts[self.c]?.node?.value.health(at: cluster.currentTime))
+            #expect(health.isRemoved && health.foreignHosts.isEmpty)
+        }
+        #expect(self.status(cluster, self.c)?.configuration?.cluster == recovered.cluster)
+    }
+
     @Test("R7: Recovery is rejected if the clock is behind the data", arguments: [2, 3])
     func rejectsClockBehindData(hostCount: Int) throws {
         let names = Array([self.a, self.b, self.c].prefix(hostCount))
