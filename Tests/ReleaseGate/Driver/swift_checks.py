@@ -84,8 +84,9 @@ def of_phase(phase, known, selection, is_debug):
             environment["HOLDFAST_PROGRAMS"] = "/nonexistent"
         elif not is_debug:
             builds += ("programs",)
-        # The timed chaos test restarts whole clusters, and its limit is for an idle machine.
-        weight = {"quiet": STAGES["quiet"], "compute": 0}.get(stage, 1) if name == "ChaosTests" else 1
+        # These load the machine themselves, and their time limits allow no other load.
+        is_alone = stage == "quiet" and name in ("ChaosTests", "ConnectionFloodTests")
+        weight = STAGES["quiet"] if is_alone else 0 if (name, stage) == ("ChaosTests", "compute") else 1
         checks.append(Check(name + (" (timed)" if stage == "quiet" else ""), environment=environment, weight=weight,
                             tests=tests, stage=stage, builds=builds, inputs=inputs))
     return checks
