@@ -60,6 +60,27 @@ make_machine() { # NAME NUMBER
     plug "$1" "$2"
 }
 
+# Lets Docker's daemon run on a machine, which must then boot with SYSTEMD_SECCOMP=0. Its containers have no network.
+allow_docker() { # NAME
+    mkdir -p "$run/$1/root/etc/docker"
+    echo '{"storage-driver": "vfs", "iptables": false, "ip6tables": false, "ip-forward": false, "bridge": "none"}' \
+        >"$run/$1/root/etc/docker/daemon.json"
+    # Another client on this machine may be too new for Debian's daemon.
+    rm -f "$run/$1/root/usr/local/bin/docker"
+}
+
+# Installs Debian packages on one machine, which must have booted. The machines have no network, so this one downloads them.
+add_packages() { # NAME PACKAGE...
+    local root=$run/$1/root cache=$run/shared/packages-$1
+    local options=(-qq -o "Dir=$root" -o "Dir::State::status=$root/var/lib/dpkg/status" -o "Dir::State::lists=$cache/lists"
+        -o "Dir::Cache=$cache" -o APT::Sandbox::User=root)
+    mkdir -p "$cache/"{lists,archives}/partial
+    apt-get "${options[@]}" update &&
+        apt-get "${options[@]}" install --download-only --no-install-recommends --reinstall "${@:2}" &&
+        on "$1" sh -c "DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get -qq -o Dpkg::Options::=--force-unsafe-io \
+            install --no-install-recommends /shared/packages-$1/archives/*.deb"
+}
+
 boot() { # NAME
     local group
     for group in "${hierarchies[@]}"; do mkdir -p "$group/hf-$tag-$1"; done

@@ -108,7 +108,8 @@ def by_phase():
             shell("all targets compile", "compute", "units/build --build-tests",
                   Inputs([target["name"] for target in manifest()["targets"]], COMPILING), is_watched=False)],
         "disks": [on_programs("pool", "check-disk-errors")],
-        "logind": [on_programs("pool", "check-login-sessions", paths=MACHINES)],
+        "logind": [on_programs("pool", "check-login-sessions", paths=MACHINES),
+                   script("pool", f"check-ordinary-work {DEB}", MACHINES)],
         "interruptions": [
             on_programs("pool", "check-interruptions", f"{engine} 60", variant=engine, weight=STAGES["pool"])
             for engine in ("builtin", "postgresql")],
@@ -138,6 +139,7 @@ def by_phase():
                    [f"{CHECKS}/system-versions.txt", f"{HOW_TO}/install.md"], ("all packages", "Debian 13")),
             script("pool", f"check-podman {DEB} 4", MACHINES),
             on_debian_13(f"check-podman {DEB} 5"),
+            on_debian_13(f"check-ordinary-work {DEB}"),
             on_debian_13(f"check-mail {DEB}"),
             on_debian_13(f"check-system-services {DEB}"),
             on_debian_13(f"check-manual {DEB} {' '.join(GUIDES_ON_DEBIAN_13)}", ["examples"], weight=3)],
