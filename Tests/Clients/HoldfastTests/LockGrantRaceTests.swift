@@ -178,8 +178,11 @@ struct LockGrantRaceTests {
         server.restore(.acquireLock)
         let first = server.lockRequests[0]
         let updates = try await holdfast.stream(EndpointRequest(.acquireLock, "k", body: first))
-        let grant = try await updates.first { $0.state == .held }
-        try withExtendedLifetime(updates) { try server.restart() }
+        // The iterator owns the connection, whose close would release the lock.
+        var iterator = updates.makeAsyncIterator()
+        var grant = try await iterator.next()
+        while grant != nil, grant?.state != .held { grant = try await iterator.next() }
+        try withExtendedLifetime(iterator) { try server.restart() }
         #expect(try await token.rawValue == grant?.token)
         try await server.waitForParticipants(0)
         // Any further nonces belong to attempts made before the server was listening again.

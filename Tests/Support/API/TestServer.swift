@@ -88,10 +88,10 @@ package final class TestServer: Sendable {
         guard let real = route.handler else { return }
         let id = ObjectIdentifier(route.endpoint)
         route.handler = { request in
+            // A test that has seen the request may remove the override at once.
+            let override = self.overrides.withLock { $0[id] }
             self.received.withLock { $0.append((request.arguments, request.bytes)) }
-            guard let override = self.overrides.withLock({ $0[id] }) else {
-                return try real(request)
-            }
+            guard let override else { return try real(request) }
             try override(request)
         }
     }
