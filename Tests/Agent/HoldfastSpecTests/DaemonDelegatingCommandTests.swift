@@ -22,7 +22,8 @@ struct DaemonDelegatingCommandTests {
             ("podman run app", "podman run"),
             ("systemd-run --wait /bin/app", "systemd-run"),
             ("systemctl --user start app", "systemctl start"),
-            ("service app restart", "service app restart"),
+            ("service app restart", "service restart"),
+            ("systemctl --now enable app", "systemctl enable --now"),
             ("at -f job now", "at"),
             ("/usr/bin/batch", "batch"),
             ("ssh db backup -N", "ssh"),
@@ -68,7 +69,9 @@ struct DaemonDelegatingCommandTests {
             "echo '$(docker run app)'", "true # ; docker run app", "docker ps", "docker logs run",
             "docker ps --filter run", "docker compose down", "docker build -t run .", "docker",
             "ctr images ls", "systemctl status app", "systemctl --user is-active app",
-            "kubectl get pods", "service app status", "at -l", "/opt/billing/batch --all",
+            "systemctl try-restart app", "systemctl reload app", "systemctl enable app",
+            "systemctl disable --now app", "kubectl get pods", "service app status", "at -l",
+            "/opt/billing/batch --all",
             "ssh -fNL 80:a:80 db", "ssh db -N", "ssh-keygen -A", "systemd-run --version",
             "command -v ssh", "sudo -u ssh id", "sh deploy.sh -c ssh", "cat >at", "cat < ssh",
             "cat <<'END'\nssh db\nEND", "case $1 in\nat|batch) id ;;\nssh) id ;; esac",
@@ -91,6 +94,30 @@ struct DaemonDelegatingCommandTests {
     func loginSessions(script: String, client: String?) {
         #expect(DaemonDelegatingCommand.find(inJob: ["/bin/sh", "-c", script]) == nil)
         #expect(Self.client(inScript: script) == client)
+    }
+
+    @Test(
+        "G32: The guard judges one program, and agrees with 'check' about the daemons of a host",
+        arguments: [
+            ("/usr/bin/docker run app", true), ("/snap/bin/docker compose up", true),
+            ("/bin/systemctl -q restart app", true), ("/usr/sbin/service secret start", true),
+            ("/usr/bin/at now", true), ("./systemd-run app", true), ("incus exec a -- b", true),
+            ("/usr/bin/docker run app --help", true), ("/usr/bin/docker run --help", false),
+            ("docker compose up --dry-run", false), ("at -V", false),
+            ("systemctl -H db restart a", false), ("/usr/bin/docker ps", false),
+            ("/bin/systemctl try-restart app", false),
+            ("/opt/billing/batch", false), ("/usr/bin/ssh db work", false),
+            ("kubectl exec a", false),
+            ("sbatch job", false), ("pm2 start app", false), ("supervisorctl restart app", false),
+            ("/usr/bin/env docker run app", false), ("/usr/bin/su - app", false), ("/", false),
+        ])
+    func programs(line: String, isRefused: Bool) {
+        let words = line.split(separator: " ").map(String.init)
+        let handoff = DaemonDelegatingCommand.find(executing: words[0]) { Array(words.dropFirst()) }
+        #expect((handoff != nil) == isRefused)
+        guard let handoff else { return }
+        #expect(handoff == DaemonDelegatingCommand.find(inJob: words))
+        #expect(!handoff.refusal.contains("secret") && handoff.refusal.utf8.count < 250)
     }
 
     @Test("Without a shell, an argument is never parsed as a script")

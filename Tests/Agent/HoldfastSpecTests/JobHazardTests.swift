@@ -22,6 +22,9 @@ struct JobHazardTests {
             ("a: {shell: ssh b work}", ["a command"]),
             ("a: {command: [a], pre_start: systemctl start b}", ["a pre_start"]),
             ("a: {shell: ssh b work, outside_work: allow}", []),
+            ("a: {shell: a, health: {command: [docker, exec, db, ping]}}", ["a health"]),
+            ("a: {shell: a, stop: {command: [systemctl, start, b]}}", ["a stop"]),
+            ("a: {shell: a, health: {command: [ssh, db, ping]}}", []),
             ("a: {shell: su - app -c work}", []),
             (
                 "a: {shell: a, runtime_directory: r}, b: {shell: b, runtime_directory: [s, r/b]}",

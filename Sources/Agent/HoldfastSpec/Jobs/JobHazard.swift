@@ -1,6 +1,6 @@
 package import HoldfastCore
 package import HoldfastRecords
-internal import HoldfastShell
+package import HoldfastShell
 
 /// A setting with which a job would run twice, lose data or not do what it says, so that no new definition may have it (C42).
 ///
@@ -42,13 +42,28 @@ package struct JobHazard: Hashable, Sendable {
 
     /// Returns the hazard of a command or hook that visibly hands work to a daemon or another machine.
     package static func outsideWork(of key: Key, _ spec: JobSpec) -> JobHazard? {
-        guard !spec.allowsOutsideWork else { return nil }
-        let hooks = spec.plan.preStart.map { (JobField.preStart, $0.command) }
-        for (field, command) in [(.command, spec.command)] + hooks {
-            guard let handoff = DaemonDelegatingCommand.find(inJob: command) else { continue }
-            return Self(key: key, field: field, problem: handoff.problem, remedy: handoff.remedy)
+        guard !spec.allowsOutsideWork, let (field, handoff) = Self.handoffs(of: spec).first else {
+            return nil
         }
-        return nil
+        return Self(key: key, field: field, problem: handoff.problem, remedy: handoff.remedy)
+    }
+
+    /// Returns the handoffs that the commands of a job show.
+    ///
+    /// The commands that probe, reload or stop a job are not its work, so they count only if the
+    /// guard would refuse them (G32).
+    package static func handoffs(of spec: JobSpec) -> [(JobField, DaemonDelegatingCommand)] {
+        var commands = [(JobField.command, spec.command)]
+        commands += spec.plan.preStart.map { (.preStart, $0.command) }
+        if case .command(let words)? = spec.plan.ready?.probe { commands.append((.ready, words)) }
+        if case .command(let words)? = spec.plan.health?.probe { commands.append((.health, words)) }
+        if case .command(let words)? = spec.reload { commands.append((.reload, words)) }
+        commands.append((.stop, spec.plan.stopCommand))
+        return commands.flatMap { field, command in
+            DaemonDelegatingCommand.all(inJob: command)
+                .filter { field == .command || field == .preStart || $0.destination.isHostDaemon }
+                .map { (field, $0) }
+        }
     }
 
     private static func lastingAddress(of key: Key, _ spec: JobSpec) -> JobHazard? {
