@@ -142,6 +142,21 @@ struct CrontabImportTests {
     }
 
     @Test(
+        "A line that starts a unit is commented out, and one that reloads a unit needs no permission",
+        arguments: [
+            "systemctl restart sidekiq", "service sidekiq start", "supervisorctl restart sidekiq",
+            "docker exec db dump && systemctl start sidekiq",
+            "ssh db dump; /etc/init.d/sidekiq restart",
+        ])
+    func unitIsNotStarted(line: String) throws {
+        let fixture = try ImportFixture(
+            .crontab, ["tab": "@daily \(line)\n@daily systemctl reload nginx"])
+        #expect(fixture.jobs.map(\.spec.allowsOutsideWork) == [false])
+        #expect(
+            fixture.text.contains("commented out") && fixture.text.contains("'holdfast restart"))
+    }
+
+    @Test(
         "A job is named after its real program",
         arguments: [
             "set -a; . /etc/env; python3.11 /opt/report.py", "sudo -u shop nice -n 5 /opt/report x",

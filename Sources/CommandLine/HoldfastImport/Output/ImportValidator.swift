@@ -1,5 +1,6 @@
 internal import HoldfastCore
 internal import HoldfastRecords
+internal import HoldfastShell
 internal import HoldfastSpec
 
 /// Checks imported jobs with the parser of `holdfast check`, and turns its errors into comments.
@@ -61,6 +62,7 @@ enum ImportValidator {
     /// Lets a schedule hand its work to a daemon, and comments out every other job with a hazard.
     ///
     /// A tick of the original did not wait for such work either. A service would be doubled by its first restart.
+    /// A line that starts a unit is never permitted, because that unit may become a job too.
     private static func resolveHazards(
         in file: JobsFile, _ writer: ImportedJobsFormatter, _ jobs: inout [ImportedJob]
     ) {
@@ -68,6 +70,10 @@ enum ImportValidator {
         for definition in file.jobs {
             guard let index = writer.owners[definition.position.line]?.job else { continue }
             var spec = definition.spec
+            if jobs[index].isScheduled, let advice = Self.adviceAgainstUnit(in: spec) {
+                jobs[index].disable(jobs[index].command?.line ?? jobs[index].origin, advice)
+                continue
+            }
             if jobs[index].isScheduled, let hazard = JobHazard.outsideWork(of: definition.key, spec)
             {
                 let line = jobs[index].command?.line ?? jobs[index].origin
@@ -102,5 +108,27 @@ enum ImportValidator {
                 field?.line ?? jobs[index].origin,
                 "Holdfast refuses it: \(hazard.problem). To fix that, \(hazard.remedy).")
         }
+    }
+
+    /// Returns what to do instead, if a command of the job starts a unit of a service manager.
+    private static func adviceAgainstUnit(in spec: JobSpec) -> String? {
+        let handoffs = JobHazard.handoffs(of: spec).map(\.1).filter {
+            $0.destination == .serviceManager || $0.destination == .processManager
+        }
+        // A client without a subcommand, such as `systemd-run`, creates a unit for its own command.
+        if let handoff = handoffs.first, !handoff.client.has(" ") {
+            return "\(handoff.problem). Run its command directly."
+        }
+        let script = InvokedCommand.all(in: spec.command).first(where: Self.startsInitScript)
+        return (handoffs.first?.client ?? script?.words[0]).map {
+            "'\($0)' would start a service outside Holdfast, beside the job that replaces it. "
+                + "Import that service, and write 'holdfast restart JOB' here."
+        }
+    }
+
+    /// Returns whether a command starts an init script, which calls `systemctl` on a host with systemd.
+    private static func startsInitScript(_ command: InvokedCommand) -> Bool {
+        let isScript = command.words[0].hasPrefix("/etc/init.d/") || command.name == "invoke-rc.d"
+        return isScript && command.words.contains { $0 == "start" || $0 == "restart" }
     }
 }
