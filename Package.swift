@@ -255,7 +255,10 @@ let package = Package(
             releaseLinkerFlags: staticLinking),
         module(
             "Guard/HoldfastGuard",
-            ["CCap", "CHoldfastLinux", "HoldfastCore", "HoldfastGuardCore", "HoldfastLinux"]),
+            [
+                "CCap", "CHoldfastLinux", "HoldfastCore", "HoldfastGuardCore", "HoldfastLinux",
+                "HoldfastShell",
+            ]),
         module(
             "Guard/HoldfastGuardClient",
             ["CHoldfastLinux", "HoldfastCore", "HoldfastGuardCore", "HoldfastLinux"]),

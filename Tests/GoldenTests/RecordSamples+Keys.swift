@@ -31,6 +31,11 @@ extension RecordSamples {
                 $0.holder?.isAwaitingReadiness = true
                 $0.holder?.statusText = "loading"
             },
+            self.keyRecord("failed-while-running") {
+                $0.token = 5
+                $0.holder = self.holder(.running(processID: 4321))
+                $0.holder?.failure = "refused"
+            },
             self.keyRecord("ended-with-details") {
                 var details = RunDetails(orphanCount: 2, message: "timed out", lastLine: "busy")
                 details.cpuMilliseconds = 1500

@@ -81,7 +81,7 @@ static long call(long n, long a, long b, long c, long d, long e) {
 
 static void report(
     const struct holdfast_launch *plan, int step, long error, enum holdfast_launch_state state) {
-    struct holdfast_launch_report record = {step, (int32_t)-error, state};
+    struct holdfast_launch_report record = {step, (int32_t)-error, state, plan->is_filtered};
     call(SYS_write, plan->report, (long)&record, sizeof record, 0, 0);
 }
 
@@ -115,7 +115,7 @@ static bool has_runner(const struct holdfast_launch *plan) {
 }
 
 /*
- * Moves the report socket to 3, the runner's descriptors to 4 to 6, and the watcher's socket behind
+ * Moves the report socket to 3, the runner's descriptors to 4 to 6, and the helper's socket behind
  * them, and closes all others.
  */
 static long close_foreign_descriptors(struct holdfast_launch *plan) {
@@ -124,9 +124,9 @@ static long close_foreign_descriptors(struct holdfast_launch *plan) {
     for (; count < 4 && plan->runner_descriptors[count - 1] >= 0; count++) {
         kept[count] = plan->runner_descriptors[count - 1];
     }
-    if (plan->watcher >= 0) {
-        kept[count] = plan->watcher;
-        plan->watcher = 3 + count++;
+    if (plan->exec_helper >= 0) {
+        kept[count] = plan->exec_helper;
+        plan->exec_helper = 3 + count++;
     }
     /* First move each descriptor out of the range that the next loop overwrites. */
     for (int index = 0; index < count; index++) {
@@ -521,31 +521,30 @@ static int prepare_runner(struct holdfast_launch *plan) {
     return result < 0 ? fail(plan, HOLDFAST_STEP_LIMITS, result) : 0;
 }
 
-/* Hands the run's connections to the watcher (G32). Returns 0, or the child's exit status. */
-static int filter_connections(struct holdfast_launch *plan) {
+/* Shows the run's programs to the helper (G32). Returns 0, or the child's exit status. */
+static int filter_programs(struct holdfast_launch *plan) {
     bool may_use_daemon = false;
     for (char *const *path = plan->daemon_sockets; *path != NULL; path++) {
         may_use_daemon |= call(SYS_faccessat, AT_FDCWD, (long)*path, W_OK, 0, 0) == 0;
     }
     set_capability(CAP_SYS_ADMIN, true);
-    struct holdfast_watched_run run = {holdfast_connections_filter(), 1, {-1, -1}};
+    int listener = holdfast_exec_filter();
     set_capability(CAP_SYS_ADMIN, false);
-    if (run.listener == -EACCES && may_use_daemon) {
+    if (listener == -EACCES && may_use_daemon) {
         call(SYS_prctl, PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
-        run.listener = holdfast_connections_filter();
+        listener = holdfast_exec_filter();
     }
-    if (run.listener >= 0 || may_use_daemon) {
-        /* Without its watcher, a run could connect to no Unix socket, so it must not survive it. */
-        long result = run.listener < 0 ? run.listener : holdfast_kill_switch_create(run.kill_switch);
-        pid_t group = (pid_t)call(SYS_getpid, 0, 0, 0, 0, 0);
-        for (int end = 0; end < 2 && result == 0; end++) {
-            result = holdfast_kill_switch_arm(run.kill_switch[end], group);
-        }
-        if (result == 0) result = holdfast_connections_send(plan->watcher, run);
-        if (result < 0) return fail(plan, HOLDFAST_STEP_CONNECTIONS, result);
+    if (listener < 0 && may_use_daemon) return fail(plan, HOLDFAST_STEP_EXEC_FILTER, listener);
+    while (listener >= 0 && !plan->is_filtered) {
+        int result = holdfast_seqpacket_send(
+            plan->exec_helper, plan->exec_request, plan->exec_request_size, listener);
+        if (result < 0 && result != -EAGAIN) return fail(plan, HOLDFAST_STEP_EXEC_FILTER, result);
+        if (result == -EAGAIN) holdfast_poll_two(plan->exec_helper, true, -1);
+        plan->is_filtered = result == 0;
     }
-    /* The exec closes the other descriptors. */
-    call(SYS_close, plan->watcher, 0, 0, 0, 0);
+    /* With a copy of its own listener, the child would wait forever for a helper that has died. */
+    if (listener >= 0) call(SYS_close, listener, 0, 0, 0, 0);
+    call(SYS_close, plan->exec_helper, 0, 0, 0, 0);
     return 0;
 }
 
@@ -573,7 +572,7 @@ static int run_child(struct holdfast_launch *plan, pid_t parent) {
     begin_step(plan, HOLDFAST_STEP_DEADLINE, 0);
     int timer = arm_deadline(plan);
     char program[PATH_MAX];
-    int status = plan->watcher < 0 ? 0 : filter_connections(plan);
+    int status = plan->exec_helper < 0 ? 0 : filter_programs(plan);
     if (status == 0) status = has_runner(plan) ? prepare_runner(plan) : prepare_job(plan, program);
     if (status != 0) return status;
     begin_step(plan, HOLDFAST_STEP_DEADLINE, 0);

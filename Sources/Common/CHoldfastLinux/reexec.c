@@ -154,6 +154,12 @@ int holdfast_kill_and_reap(pid_t number) {
     return result_of(waitid(P_PID, (id_t)number, &info, WEXITED | WNOHANG));
 }
 
+bool holdfast_continue_child(pid_t number) {
+    siginfo_t info = {0};
+    waitid(P_PID, (id_t)number, &info, WSTOPPED | WNOHANG);
+    return info.si_pid == number && kill(number, SIGCONT) == 0;
+}
+
 int holdfast_helper_start(int kept, pid_t *number) {
     int ends[2];
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, ends) < 0) {

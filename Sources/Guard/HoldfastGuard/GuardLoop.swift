@@ -22,6 +22,7 @@ final class GuardLoop {
         case runner = 8
         case receiver = 9
         case addresses = 10
+        case execHelper = 11
         case launch = 32
         /// A helper process.
         ///
@@ -55,6 +56,8 @@ final class GuardLoop {
     }
     /// When the last attempt to start a sentinel failed.
     var sentinelFailedAt: ClockReading?
+    /// The processes that judge the programs of runs (G32).
+    var execHelpers: [ExecHelper] = []
     let launcher: ChildLauncher
     let poller: Poller
     let setup: GuardProcessSettings
@@ -211,7 +214,7 @@ final class GuardLoop {
             receiver.killAndReap()
         }
         self.stopAddressKeeper()
-        self.launcher.stopWatcher()
+        self.stopExecHelpers()
         self.awaitHelpers()
         self.stopSentinel()
         self.guardedProcesses.killAndWriteReceipt(within: .zero)
@@ -324,6 +327,7 @@ final class GuardLoop {
         case .cgroup: self.handleCgroupEvent(slot, generation)
         case .runner: self.handleRunnerEvent(slot, generation)
         case .sentinel: self.replaceSentinel()
+        case .execHelper: self.consultExecHelpers()
         case .addresses: self.handleAddressReport()
         case .launch: self.handleLaunchEvent(slot, generation)
         case .helper: self.finishPreparation(of: Int32(truncatingIfNeeded: slot))
@@ -380,7 +384,9 @@ final class GuardLoop {
                     "shutting down: stopping all jobs", ["count": "\(self.machine.liveCount)"])
                 self.perform(self.machine.receive(.terminated, at: Clocks.read()))
             case .reload: self.isReexecRequested = true
-            case .childExited: self.reapOrphans()
+            case .childExited:
+                self.continueStoppedExecHelpers()
+                self.reapOrphans()
             }
         }
     }

@@ -34,6 +34,10 @@ package enum GuardEvent: Hashable, Sendable {
     case leftovers(slot: Int, [Int32: String], count: Int)
     /// A process of a live run is outside the run's cgroup.
     case strayFound(slot: Int, processID: Int32)
+    /// A process of the run was not allowed to start a program, for the given reason (G32).
+    case programRefused(slot: Int, reason: String)
+    /// The helper that judges the run's programs has died, so the run can start none (G32).
+    case execHelperDied(slot: Int)
     /// The run's resource use was measured.
     ///
     /// Each value that is present replaces the previous one.

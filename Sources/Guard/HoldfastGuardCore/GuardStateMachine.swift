@@ -185,6 +185,8 @@ package struct GuardStateMachine: Hashable, Sendable {
         case .leftovers(let slot, let names, let count): self.handleLeftovers(slot, names, count)
         case .measured(let slot, let usage): self.handleMeasured(slot, usage)
         case .strayFound(let slot, let processID): self.handleStray(slot, processID)
+        case .programRefused(let slot, let reason): self.recordFailure(slot, reason)
+        case .execHelperDied(let slot): self.handleExecHelperDied(slot)
         case .untaggedProcessKilled: self.handleUntaggedProcessKilled(at: now)
         case .runner(let slot, let report): self.receive(report, from: slot, at: now)
         case .runnerClosed(let slot): self.handleRunnerClosed(slot, at: now)

@@ -41,8 +41,16 @@ struct GuardFrameTests {
         try GoldenBytes.check("guard-requests", version: version, requests) {
             try GuardFrame.encode($0)
         }
+        let failures: [GuardReport] = [
+            .status(GuardSamples.name, RunStatus(processID: 7, isReady: true, failure: "refused")),
+            .exited(
+                GuardSamples.name,
+                RunExit(
+                    status: .exited(code: 0), cause: .natural, duration: .zero, failure: "refused")),
+        ]
         // The highest launch field rises with each release, and is no part of the format.
-        let reports = (GuardSamples.reports + [.hello(hello)]).map { report -> GuardReport in
+        let reports = (GuardSamples.reports + [.hello(hello)] + failures).map {
+            report -> GuardReport in
             guard case .hello(var hello) = report else { return report }
             hello.highestLaunchField = 10
             return .hello(hello)

@@ -74,6 +74,19 @@ struct SerializedGuardStateTests {
         #expect(try SerializedGuardState(decoding: saved.encoded()) == saved)
     }
 
+    @Test("G32: The helpers follow the fields of an earlier guard, and serve only live runs")
+    func execHelpers() throws {
+        var saved = Self.sampleState()
+        saved.execHelpers = [.init(socket: 50, processID: 77, slots: [0, 2])]
+        #expect(try SerializedGuardState(decoding: saved.encoded()) == saved)
+        #expect(try saved.encoded().starts(with: Self.sampleState().encoded() + [128]))
+        #expect(saved.descriptors.contains(50))
+        saved.execHelpers[0].slots = [1]
+        #expect(throws: GuardStateDecodingError.inconsistent(.children)) {
+            try SerializedGuardState(decoding: saved.encoded())
+        }
+    }
+
     @Test("A state that is truncated at any byte or has a trailing byte is rejected")
     func truncatedOrExtendedStateIsRejected() throws {
         let bytes = try Self.sampleState().encoded()

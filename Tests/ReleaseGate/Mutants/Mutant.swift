@@ -551,6 +551,14 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case g21DaemonFails
     /// The end of a trial freeze thaws the run after the soft deadline.
     case g23ThawNeedsLease
+    /// The guard forgets a refusal when the run exits.
+    case g32FailureOutlastsExit
+    /// A run lives on without its helper.
+    case g32RunEndsWithHelper
+    /// A run that was refused a program succeeds if it exits with 0.
+    case g32RefusalFailsRun
+    /// The failure that an earlier release has kept in a record passes to the next run.
+    case g32FailureNamesItsRun
 
     /// A host claims a key although the holder's session is open.
     case c1HolderIsClosed

@@ -1,11 +1,13 @@
 import HoldfastCore
 import HoldfastGuardCore
+import HoldfastRecords
 import HoldfastSimulation
 
 /// Mutation tests for the guard's state machine.
 extension MutationTest {
     static var guardTests: [MutationTest] {
         Self.epochTests + Self.deadlineTests + Self.launchTests + Self.runnerTests
+            + Self.refusalTests
     }
 
     // MARK: Fixtures
@@ -143,6 +145,51 @@ extension MutationTest {
                 let ended = machine.receive(.request(thaw), at: Self.clockReading(3700))
                 return started == [.freeze(slot: 0)]
                     && ended == [.reportFrozen(slot: 0, request: 2)]
+            },
+        ]
+    }
+
+    // MARK: Refused programs
+
+    private static func heldRecord(token: Token, failure: String? = nil) -> KeyRecord? {
+        guard let host = try? HostName("a") else { return nil }
+        let now = WallTime(milliseconds: 0)
+        var record = KeyRecord()
+        record.token = token
+        record.holder = Holder(
+            session: SessionID(host: host, epoch: 1), nonce: Self.nonce(1), phase: .starting,
+            generation: 1, since: now)
+        record.holder?.failure = failure
+        return record
+    }
+
+    private static var refusalTests: [MutationTest] {
+        [
+            Self.unit(.g32FailureOutlastsExit, "an exit carries the run's refusal", .defect) {
+                let effects = Self.runnerEffects(of: [
+                    .programRefused(slot: 0, reason: "refused"),
+                    .mainExited(slot: 0, .exited(code: 0), isEmpty: true),
+                ])
+                return Self.reportedExit(in: effects)?.failure == "refused"
+            },
+            Self.unit(.g32RunEndsWithHelper, "a run is killed with its helper", .defect) {
+                Self.runnerEffects(of: [.execHelperDied(slot: 0)]).contains(.kill(slot: 0))
+            },
+            Self.unit(.g32RefusalFailsRun, "a refusal outweighs the exit code", .defect) {
+                let report = KeyRecordChange.ExitReport(
+                    termination: .exited(code: 0), cause: .spontaneous,
+                    endedAt: WallTime(milliseconds: 1), duration: .zero, failure: "refused")
+                let result = KeyRecordChange.free(nonce: Self.nonce(1), report)
+                    .apply(to: Self.heldRecord(token: 5), counter: 9) { _ in false }
+                guard case .write(let record) = result else { return false }
+                return record.lastOutcome?.status == .failed
+            },
+            Self.unit(.g32FailureNamesItsRun, "a stale failure is dropped", .defect) {
+                guard let failed = Self.heldRecord(token: 5, failure: "refused"),
+                    let next = Self.heldRecord(token: 6)
+                else { return false }
+                let kept = next.bytes + failed.bytes.dropFirst(next.bytes.count)
+                return (try? KeyRecord(bytes: kept)) == next
             },
         ]
     }

@@ -86,7 +86,8 @@ struct KeyDocumentBuilder {
         }
         let obstacles = self.cache.restartObstacles(ofRunning: key, record)
         document.blockedBy = obstacles.isEmpty ? nil : obstacles.map(\.key.text)
-        document.warning = obstacles.first?.obstacleText ?? self.warning(record)
+        document.warning =
+            record.serviceFailure ?? obstacles.first?.obstacleText ?? self.warning(record)
         document.move = self.move(key, record)
         document.work = self.cache.unfinishedWork(of: key, record, at: self.now).map {
             KeyDocument.Work(host: $0.host.text, id: $0.id, follows: $0.predecessors.map(\.text))

@@ -33,7 +33,9 @@ extension RunDocument {
         }
         self.launchFailure = run.details.launchFailure.map(LaunchFailure.init)
         self.cause = Cause(run.cause, run.termination, run.details)
-        if run.cause != .stopped || run.details.wasUntaggedProcessKilled {
+        if run.cause != .stopped || run.details.wasUntaggedProcessKilled
+            || run.details.message != nil
+        {
             self.message = run.explanation ?? self.message
         } else if run.details.wasKilledAfterGrace {
             // The reason `stopped` already says the rest.

@@ -184,6 +184,7 @@ final class ClusterService {
         let problems = diagnosis.problems
         var failures: [(Key, RunOutcome)] = []
         var overdue: [(Key, String)] = []
+        var failedServices: [(Key, String)] = []
         for (key, cached) in keys
         where !isLocalOnly || cached.record.holder?.session.host == self.hostInfo.host {
             guard countsJobs || cached.record.lastOutcome.map(Self.hasNotableCause) == true,
@@ -201,6 +202,7 @@ final class ClusterService {
                 jobs.running += cache.templateKeys[key]?.runningCount ?? 0
             }
             Self.count(isHeld ? .locked : .init(phase: phase, hasFailure: hasFailure), in: &jobs)
+            if let reason = cached.record.serviceFailure { failedServices.append((key, reason)) }
             guard hasFailure || builder.warning(cached.record) != nil else { continue }
             if let last = cached.record.lastOutcome, Self.hasNotableCause(last) {
                 failures.append((key, last))
@@ -226,6 +228,7 @@ final class ClusterService {
         }
         warn(.agent, self.loopLagWarnings(now))
         warn(.jobs, Self.warnings(about: failures) + Self.warnings(aboutOverdue: overdue))
+        warn(.jobs, Self.warnings(aboutFailedServices: failedServices))
         if readsJobs { warn(.jobs, Self.dependencyWarnings(cache)) }
         warn(.members, Self.drainWarnings(cache, at: now))
         document.window = readsJobs ? cache.maintenanceWindow(at: time) : nil
@@ -291,6 +294,12 @@ final class ClusterService {
     private static func warnings(about failures: [(Key, RunOutcome)]) -> [String] {
         Self.limited(failures, "ended abnormally; run 'holdfast ps'") {
             "job '\($0)' ended on \($1.session.host): \($1.explanation ?? "")"
+        }
+    }
+
+    private static func warnings(aboutFailedServices jobs: [(Key, String)]) -> [String] {
+        Self.limited(jobs, "failed while running; run 'holdfast ps'") {
+            "job '\($0)' keeps running, but has failed: \($1)"
         }
     }
 

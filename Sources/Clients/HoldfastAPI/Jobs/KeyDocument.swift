@@ -45,7 +45,7 @@ public struct KeyDocument: Codable, Sendable {
         public enum Kind: String, Codable, Hashable, Sendable, CaseIterable {
             /// The job reached its restart limit.
             case restartLimit = "restart-limit"
-            /// The last run failed and is not retried, or a queue has a failed task.
+            /// The last run failed and is not retried, a running service was refused a program, or a queue has a failed task.
             case runFailed = "run-failed"
             /// A service has failed and has not recovered yet.
             case restarting

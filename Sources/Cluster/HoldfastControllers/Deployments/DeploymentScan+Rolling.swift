@@ -79,6 +79,10 @@ extension DeploymentScan {
         // Until the first changes are all made, a failure must not make their order matter.
         if self.requests.isEmpty { self.row?.isLaunched = true }
         for job in relapsed { self.judge(job, .failed) }
+        // A service that fails without an exit leaves no relapse in its mark (G32).
+        for job in changes where job.phase == .succeeded && !job.hasFailed && job.change != .keep {
+            if let note = job.failureNote { self.judge(job, .failed, note) }
+        }
         if row.isReplacing, let key = self.exiting.first { self.wait("\(key) to exit") }
         self.watch(changes.filter { $0.phase == .started && !order.gates.contains($0.key) }, row)
         self.row?.waitsFor = self.waitsFor.map(RunDetails.truncated)

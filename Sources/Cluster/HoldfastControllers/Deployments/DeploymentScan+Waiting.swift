@@ -108,6 +108,7 @@ extension DeploymentScan {
         if record.holder != nil, isMigration {
             return self.awaitSuccess(of: job.key, for: [], row)
         }
+        if let note = job.failureNote { return self.judge(job, .failed, note) }
         if !record.isScheduled, let uptime = self.cache.readyTime(of: job.key, record, at: self.now)
         {
             // mutant c36MinimumHealthyTime: true

@@ -30,6 +30,14 @@ struct DeploymentScan {
         var phase: DeploymentMark.Phase { self.mark.attempt.phase }
         var change: DeploymentMark.Change { self.mark.attempt.change }
         var hasFailed: Bool { self.phase == .failed || self.mark.attempt.hasRelapsed }
+
+        /// Describes the failure of a watched run that keeps running (G32).
+        var failureNote: String? {
+            guard let holder = self.record.holder, let failure = holder.failure,
+                self.record.token > self.mark.attempt.baseline, !self.record.isScheduled
+            else { return nil }
+            return RunDetails.truncated("failed on \(holder.session.host): \(failure)")
+        }
     }
 
     let number: UInt64

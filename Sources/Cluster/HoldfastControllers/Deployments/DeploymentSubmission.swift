@@ -493,6 +493,6 @@ struct DeploymentSubmission: Sendable {
         // mutant c33OnlyWorkingIsSkipped: return true
         return record.mark?.isBehind == false
             && record.mark?.attempt.phase == .succeeded && record.mark?.isRevert == false
-            && record.standingFailure == nil
+            && record.standingFailure == nil && record.serviceFailure == nil
     }
 }

@@ -9,6 +9,8 @@ package struct TemplateKeyIndex: Equatable, Sendable {
     package private(set) var startingCount = 0
     package private(set) var stoppedCount = 0
     package private(set) var failed: Set<Key> = []
+    /// The keys whose run has failed and keeps running (G32).
+    private(set) var failedWhileRunning: Set<Key> = []
     /// The keys that have a holder, by their copy of the template.
     private(set) var held: [JobSpec: Set<Key>] = [:]
     /// The keys without a holder that no user has stopped.
@@ -39,6 +41,7 @@ package struct TemplateKeyIndex: Equatable, Sendable {
         } else {
             self.startingCount += change
         }
+        if record.serviceFailure != nil { update(&self.failedWhileRunning) }
         if record.holder != nil {
             update(&self.held[job.spec, default: []])
             if self.held[job.spec]?.isEmpty == true { self.held[job.spec] = nil }
@@ -68,6 +71,13 @@ extension ClusterCache {
     /// Returns the alert of a stored template, which fails while one of its keys has failed, or while it is full.
     func alert(ofTemplate template: Key, limit: UInt32) -> KeyAlert? {
         guard let index = self.templateKeys[template] else { return nil }
+        if let key = index.failedWhileRunning.min(), let record = self.keys[key]?.record,
+            let failure = record.serviceFailure
+        {
+            return KeyAlert(
+                .failed, token: record.token, host: record.holder?.session.host,
+                "'\(key)' failed: \(failure)")
+        }
         let failed = index.failed.map { (self.keys[$0]?.record.token ?? 0, $0) }
         guard let key = failed.max(by: <)?.1, let last = self.keys[key]?.record.lastOutcome else {
             let text = "new keys are refused, because 'max_instances' is \(limit)"

@@ -481,7 +481,7 @@ extension Node {
     /// the differences.
     private mutating func reconcileRun(_ key: Key, _ record: KeyRecord, _ holder: Holder) {
         if let run = self.runs[key], run.token == record.token, case .running = run.phase {
-            if let status = run.status, holder.status != status {
+            if let status = run.status, !holder.shows(status) {
                 self.recordStatus(status, of: key, holder, in: record)
             }
             if record.isScheduled || Self.timeout(of: record) != nil {
@@ -510,7 +510,7 @@ extension Node {
         else { return }
         let change = KeyRecordChange.started(
             nonce: holder.nonce, processID: status.processID, at: self.wall, text: status.text,
-            isStopping: true)
+            isStopping: true, failure: status.failure)
         self.submitAfterTicks(
             .init(change: change, origin: .started(key), timeout: .seconds(5)), of: key)
     }
@@ -533,7 +533,8 @@ extension Node {
         let isTaskStart = record.task != nil && holder.phase == .starting
         let change = KeyRecordChange.started(
             nonce: holder.nonce, processID: status.processID,
-            at: isTaskStart ? holder.since : self.wall, isReady: status.isReady, text: status.text)
+            at: isTaskStart ? holder.since : self.wall, isReady: status.isReady, text: status.text,
+            failure: status.failure)
         self.submitAfterTicks(
             .init(change: change, origin: .started(key), timeout: .seconds(5)), of: key)
     }
@@ -544,7 +545,9 @@ extension Node {
     {
         guard holder.phase == .starting else {
             // A job chooses how often its status changes, and each change costs a ballot.
-            return holder.isReady == status.isReady ? Self.statusInterval : nil
+            let isNewFailure = holder.failure == nil && status.failure != nil
+            let isOnlyText = holder.isReady == status.isReady && !isNewFailure
+            return isOnlyText ? Self.statusInterval : nil
         }
         // C22: a short task ends before its start is worth a ballot.
         if record.task != nil { return TaskAttempt.shortDuration }

@@ -118,7 +118,7 @@ struct ForwardedChanges: Sendable {
     ) -> PeerMessage? {
         switch change {
         case .key(let change):
-            guard let key = try? Key(register.key) else { return nil }
+            guard let key = try? Key(register.key), change.isForwardable else { return nil }
             return .forward(attempt: attempt, key, change, limits)
         case .entry(let change):
             guard let entry = EntryID(register) else { return nil }

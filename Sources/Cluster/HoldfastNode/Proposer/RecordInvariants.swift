@@ -73,7 +73,7 @@ extension KeyRecord {
             return InvariantViolation(
                 unless: old.holder == nil && old.delay == .zero && old.destination == nil,
                 "C20: a claim that accompanies an exit skips no delay and no move")
-        case .started(let nonce, _, _, _, _, _):
+        case .started(let nonce, _, _, _, _, _, _):
             return InvariantViolation(
                 unless: old.holder?.nonce == nonce
                     && (old.holder?.isReady == false || self.holder?.isReady == true),

@@ -139,7 +139,7 @@ extension Node {
             }
             // The run's status may have changed again while this change was queued.
             if let status = self.runs[key]?.reportedStatus,
-                status != self.learner.keys[key]?.record.holder?.status
+                self.learner.keys[key]?.record.holder?.shows(status) != true
             {
                 self.outbox.setTimer(.reconcile(key), within: .zero)
             }

@@ -28,9 +28,9 @@ extension Node {
                     details: RunDetails(
                         message: "could not \(step) in time; the host may be overloaded, "
                             + "or a file system may be hanging")))
-        case .launchFailed(let name, .connections, let errorNumber):
+        case .launchFailed(let name, .execFilter, let errorNumber):
             // An rc3 host does not know the number of this step.
-            let reason = "cannot \(LaunchStep.connections): \(ErrnoText.text(errorNumber))"
+            let reason = "cannot \(LaunchStep.execFilter): \(ErrnoText.text(errorNumber))"
             self.runDidEnd(
                 name,
                 KeyRecordChange.ExitReport(
@@ -46,6 +46,12 @@ extension Node {
                     cause: .spontaneous, endedAt: self.wall, duration: .zero,
                     details: RunDetails(message: user, launchFailure: step.failureCause)))
         case .exited(let name, let end):
+            // The record of a fenced run has no room for the reason.
+            if let failure = end.failure, end.cause == .fenced {
+                self.outbox.logEvent(
+                    .warning, key: try? Key(name.key), host: self.settings.host, token: name.token,
+                    failure)
+            }
             self.runDidEnd(name, Self.runExit(of: end, at: self.wall))
         case .revoked(let name): self.didRevoke(name)
         case .retired(let epoch):
@@ -166,12 +172,13 @@ extension Node {
             let details = RunDetails(
                 lastLine: end.details.lastLine, launchFailure: end.details.launchFailure)
             return KeyRecordChange.ExitReport(
-                termination: .refused(end.details.message ?? "cannot prepare its process"),
+                termination: .refused(
+                    end.failure ?? end.details.message ?? "cannot prepare its process"),
                 cause: cause, endedAt: now, duration: .zero, details: details)
         }
         return KeyRecordChange.ExitReport(
             termination: how, cause: cause, endedAt: now, duration: end.duration,
-            details: end.details)
+            details: end.details, failure: end.failure)
     }
 
     private static func runExit(

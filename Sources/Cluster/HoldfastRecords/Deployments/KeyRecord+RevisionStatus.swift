@@ -22,6 +22,7 @@ extension KeyRecord {
         }
         let runs = self.totals?.definitionRuns ?? DefinitionRuns()
         if runs.hasSucceeded { return .good }
+        if self.holder?.failure != nil, self.token > self.definitionToken { return .failed }
         let mustExit =
             job.spec.schedule != nil || job.spec.restart.condition == .never && !job.spec.isService
         if !mustExit, self.hasStayedUp(job.spec, runs, at: now) { return .good }

@@ -34,7 +34,8 @@ package struct KeyAlert: Hashable, Sendable {
     package enum Kind: UInt8, Hashable, Sendable, CaseIterable {
         /// The job reached its restart limit and is no longer restarted.
         case gaveUp = 1
-        /// A scheduled run failed on its last attempt, or a job that does not restart has failed.
+        /// A run has failed and is not repeated: a tick on its last attempt, a job that does not
+        /// restart, or a service that keeps running.
         case failed = 2
         /// A service has failed and is being restarted.
         case restarting = 3
@@ -100,6 +101,9 @@ extension KeyRecord {
             return KeyAlert(.held, token: self.token, host: nil, JobIdleReason.heldText)
         }
         if let lastOutcome, self.idleReason == .gaveUp { return self.alert(.gaveUp, lastOutcome) }
+        if let failure = self.serviceFailure {
+            return KeyAlert(.failed, token: self.token, host: self.holder?.session.host, failure)
+        }
         if job.spec.schedule == nil, let lastOutcome {
             switch lastOutcome.status {
             case .failed where self.idleReason == .finished: return self.alert(.failed, lastOutcome)
@@ -268,7 +272,7 @@ extension KeyRecord {
 
     /// Returns whether the job is known to be healthy.
     package func isHealthy(at now: WallTime) -> Bool {
-        guard let job = self.job, job.isWanted else { return false }
+        guard let job = self.job, job.isWanted, self.holder?.failure == nil else { return false }
         if !job.spec.hasOwnProcess { return true }
         if job.spec.schedule != nil { return self.lastTickResult?.status == .succeeded }
         guard self.isRunning else { return self.lastOutcome?.status == .succeeded }

@@ -25,6 +25,8 @@ package struct DefinitionRuns: Hashable, Sendable {
         // A kill that an operator requested, as in a drill, says nothing about the definition.
         let isFailure = run.status == .failed && !run.details.followsSignal
         if isFailure { self.hasFailed = true }
+        // G32: the run did not work for as long as it lasted.
+        guard holder.failure == nil else { return self.hasFailed = true }
         let isLost = run.termination == .lost
         guard holder.isReady else { return }
         let duration =

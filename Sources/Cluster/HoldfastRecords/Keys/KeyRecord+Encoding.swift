@@ -19,6 +19,23 @@ extension KeyRecord {
     ]
     /// The trailing fields that follow those of the mark.
     private static let noteFields = TickNotes.fields(from: 131)
+    /// The trailing field that follows those of the notes.
+    private static let failureFields: [OptionalFieldCodec<HolderFailure?>] = [
+        .init(134, HolderFailure.codec, get: { $0 }, set: { $0 = $1 })
+    ]
+
+    /// `Holder.failure` with the token of its run, because an earlier release keeps the field when the run ends.
+    private struct HolderFailure {
+        let token: Token
+        let reason: String
+
+        static let codec = ByteCodec<Self> {
+            $0.write($1.token)
+            $0.write($1.reason)
+        } read: { (r) throws(WireFormatError) in
+            Self(token: try r.counter(), reason: try r.text(limit: Limits.runMessageBytes))
+        }
+    }
 
     package var bytes: [UInt8] {
         var out = ByteWriter(reserving: 256)
@@ -51,6 +68,10 @@ extension KeyRecord {
             out.write(
                 trailing: Self.noteFields,
                 of: TickNotes(of: state.outcomes, window: state.windowPeriod))
+        }
+        if let reason = self.holder?.failure {
+            out.write(
+                trailing: Self.failureFields, of: HolderFailure(token: self.token, reason: reason))
         }
         out.write(self.unknownFields)
         return out.bytes
@@ -104,6 +125,12 @@ extension KeyRecord {
         let notes = try input.read(trailing: Self.noteFields, into: TickNotes())
         if let state = self.schedule { self.schedule?.outcomes = notes.added(to: state.outcomes) }
         self.schedule?.windowPeriod = notes.windowPeriod
+        if let failure = try input.read(trailing: Self.failureFields, into: nil),
+            // mutant g32FailureNamesItsRun: true
+            failure.token == self.token
+        {
+            self.holder?.failure = failure.reason
+        }
         self.unknownFields = try input.finishWithUnknownFields()
     }
 }

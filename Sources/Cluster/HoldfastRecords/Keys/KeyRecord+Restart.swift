@@ -29,9 +29,16 @@ extension KeyRecord {
         self.holder = nil
         if report.termination != .neverStarted { self.losses = 0 }
         var details = report.details
+        let failure = report.failure ?? holder.failure
         if case .exited(let code) = report.termination, report.cause == .spontaneous {
-            let isSuccess = self.job?.spec.successCodes.contains(code) ?? (code == 0)
+            let isSuccessCode = self.job?.spec.successCodes.contains(code) ?? (code == 0)
+            // mutant g32RefusalFailsRun: isSuccessCode
+            let isSuccess = isSuccessCode && failure == nil
             details.isExitCodeOverridden = isSuccess != (code == 0)
+        }
+        // The message of a fenced run says that its link was lost.
+        if let failure, report.cause != .fenced {
+            (details.message, details.launchFailure) = (failure, nil)
         }
         let outcome = RunOutcome(
             token: self.token, session: holder.session, termination: report.termination,

@@ -185,6 +185,8 @@ package struct Holder: Hashable, Sendable {
     package var startupMilliseconds: UInt32 = 0
     /// The latest `RunStatus.text`.
     package var statusText: String?
+    /// Why the run has failed although it continues (G32).
+    package var failure: String?
 
     /// Whether the run has been launched and has become ready.
     package var isReady: Bool { self.phase != .starting && !self.isAwaitingReadiness }
@@ -192,7 +194,18 @@ package struct Holder: Hashable, Sendable {
     /// The recorded status of the run, or `nil` before its launch.
     package var status: RunStatus? {
         guard case .running(let processID) = self.phase else { return nil }
-        return RunStatus(processID: processID, isReady: self.isReady, text: self.statusText)
+        return RunStatus(
+            processID: processID, isReady: self.isReady, text: self.statusText,
+            failure: self.failure)
+    }
+
+    /// Returns whether recording a status would change nothing.
+    ///
+    /// A failure stays, even if a guard of an earlier release has forgotten it.
+    package func shows(_ status: RunStatus) -> Bool {
+        var status = status
+        status.failure = self.failure ?? status.failure
+        return status == self.status
     }
 
     package init(

@@ -1,5 +1,18 @@
 package import HoldfastCore
 
+extension KeyRecordChange {
+    /// Whether another host can apply the change in place of this one (P7).
+    ///
+    /// The encoding omits the failure of a run, because 1.0.0-rc4 would record a success in its place.
+    package var isForwardable: Bool {
+        switch self {
+        case .started(_, _, _, _, _, _, let failure): failure == nil
+        case .free(_, let report): report.failure == nil
+        default: true
+        }
+    }
+}
+
 extension ByteWriter {
     package mutating func write(_ change: KeyRecordChange) {
         switch change {
@@ -28,7 +41,7 @@ extension ByteWriter {
             self.writeHeader(16, nonce)
             self.write(session)
             self.write(now)
-        case .started(let nonce, let processID, let now, let isReady, let text, let isStopping):
+        case .started(let nonce, let processID, let now, let isReady, let text, let isStopping, _):
             self.writeHeader(8, nonce)
             self.write(processID)
             self.write(now.milliseconds)

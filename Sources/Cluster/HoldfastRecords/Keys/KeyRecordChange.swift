@@ -42,7 +42,7 @@ package enum KeyRecordChange: Hashable, Sendable {
     /// Records that the holder has launched the process, or that the run's status has changed (C16).
     case started(
         nonce: Nonce, processID: Int32, at: WallTime, isReady: Bool = true, text: String? = nil,
-        isStopping: Bool = false)
+        isStopping: Bool = false, failure: String? = nil)
     /// Frees the key after all processes of the holding have ended and its token is revoked (C8).
     case free(nonce: Nonce, ExitReport)
     /// Ends a holding whose session is closed, without claiming the key for a new run.
@@ -68,12 +68,15 @@ package enum KeyRecordChange: Hashable, Sendable {
         package var details: RunDetails
         /// Whether the holder knows another available host that has not tried the job (C15).
         package var hasUntriedHost = false
+        /// Why the run has failed, whatever its exit status (G32).
+        package var failure: String?
 
         package init(
             termination: RunOutcome.Termination, cause: RunOutcome.Cause, endedAt: WallTime,
             duration: Duration,
-            details: RunDetails = RunDetails()
+            details: RunDetails = RunDetails(), failure: String? = nil
         ) {
+            self.failure = failure
             self.details = details
             self.termination = termination
             self.cause = cause
@@ -255,7 +258,8 @@ package enum KeyRecordChange: Hashable, Sendable {
             // mutant c20DelayIsObeyed: true
             guard next.isClaimableWithoutDelay else { return .keep(.notWanted) }
             return Self.claim(session, nonce, now, &next, counter, isClosed)
-        case .started(let nonce, let processID, let now, let isReady, let text, let isStopping):
+        case .started(
+            let nonce, let processID, let now, let isReady, let text, let isStopping, let failure):
             guard var holder = next.holder,
                 // mutant p9ReleaseByNonce: true
                 holder.nonce == nonce
@@ -273,6 +277,7 @@ package enum KeyRecordChange: Hashable, Sendable {
             holder.phase = .running(processID: processID)
             (holder.isAwaitingReadiness, holder.statusText) = (!isReady, text)
             if isStopping { holder.isStopping = true }
+            holder.failure = holder.failure ?? failure
             guard holder != next.holder else { return .keep(.already) }
             next.holder = holder
             return .write(next)
@@ -353,11 +358,12 @@ package enum KeyRecordChange: Hashable, Sendable {
         case .deploy(let step, _): return step.isApplied(in: record)
         case .claim(_, let nonce, _), .claimWithoutDelay(_, let nonce, _):
             return record.holder?.nonce == nonce
-        case .started(let nonce, let processID, _, let isReady, let text, let isStopping):
-            return record.holder?.nonce == nonce
-                && (!isStopping || record.holder?.isStopping == true)
-                && record.holder?.status
-                    == RunStatus(processID: processID, isReady: isReady, text: text)
+        case .started(
+            let nonce, let processID, _, let isReady, let text, let isStopping, let failure):
+            guard let holder = record.holder, holder.nonce == nonce else { return false }
+            let status = RunStatus(
+                processID: processID, isReady: isReady, text: text, failure: failure)
+            return holder.shows(status) && (!isStopping || holder.isStopping)
         case .lock(.acquire(let entry, _, _)):
             return record.lock?.contains(entry.nonce, of: entry.session) ?? false
         case .free, .reap, .lock, .move:

@@ -23,6 +23,16 @@ extension KeyRecord {
             && self.shouldRun
     }
 
+    /// Why the present run of a service counts as failed, although it keeps running (G32).
+    ///
+    /// It does not make the service `broken`, because the run still serves its clients.
+    package var serviceFailure: String? {
+        guard let failure = self.holder?.failure, self.shouldRun,
+            self.holder?.generation == self.job?.generation
+        else { return nil }
+        return self.job?.spec.isService == true || self.isTemplateKey ? failure : nil
+    }
+
     /// Returns whether `other` has the same run, and that run has neither become ready nor begun to stop.
     package func hasSameRunState(as other: KeyRecord) -> Bool {
         self.holder != nil && other.holder != nil && self.token == other.token

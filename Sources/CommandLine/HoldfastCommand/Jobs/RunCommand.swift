@@ -177,6 +177,7 @@ struct RunCommand: ParsableCommand {
             // Like any command in a pipeline, this one ends silently when its reader has exited.
             if TerminationSignalRecorder.exitStatus != 128 + SIGPIPE,
                 outcome.wasLost || outcome.exitReason != .exited || outcome.cause != nil
+                    || outcome.failed && outcome.message != nil
             {
                 let next =
                     willRetry

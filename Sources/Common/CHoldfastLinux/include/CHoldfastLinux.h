@@ -126,7 +126,7 @@ enum holdfast_launch_step {
     HOLDFAST_STEP_RUNNER_OWNER = 18,
     HOLDFAST_STEP_PROGRAM_OWNER = 19,
     HOLDFAST_STEP_PATH_OWNER = 20,
-    HOLDFAST_STEP_CONNECTIONS = 21,
+    HOLDFAST_STEP_EXEC_FILTER = 21,
     /* Not a system error: the launch deadline passed (G5), or may have during a pause (S8). */
     HOLDFAST_STEP_DEADLINE = 64,
     /* Setting an attribute, after the switch of user. The attribute's number is added. */
@@ -169,11 +169,14 @@ struct holdfast_launch {
     const char *runner;
     char *const *runner_arguments, *const *runner_environment;  /* NULL-terminated */
     /*
-     * The socket of the process that answers the run's connections, or -1 if they are free (G32).
-     * Without CAP_SYS_ADMIN, the filter takes away setuid programs. It is then installed only if
-     * the caller could use one of `daemon_sockets`, which is NULL-terminated.
+     * The socket of the helper that judges the run's programs, or -1 if they are free (G32). It gets
+     * `exec_request`, with the filter's listener. Without CAP_SYS_ADMIN, the filter takes away setuid
+     * programs. It is then installed only if the caller could use one of `daemon_sockets`, which is
+     * NULL-terminated.
      */
-    int watcher;
+    int exec_helper;
+    const void *exec_request;
+    size_t exec_request_size;
     char *const *daemon_sockets;
     int cgroup;                 /* the cgroup directory to clone the child into, or -1 */
     int cgroup_procs;           /* an open cgroup.procs for the child to move itself, or -1 */
@@ -192,6 +195,7 @@ struct holdfast_launch {
     int report;                 /* for holdfast_launch_progress; hangs up on exec or exit */
     /* Set in the process in which a step fails. */
     int32_t failed_step, error;
+    bool is_filtered;           /* set in the child, once the helper has its listener */
 };
 
 enum holdfast_launch_state {
@@ -204,6 +208,7 @@ enum holdfast_launch_state {
 struct holdfast_launch_report {
     int32_t step, error;
     enum holdfast_launch_state state;
+    bool is_filtered;
 };
 
 /* Returns the child's latest report, or all zeros. Never blocks, and does not consume it. */
@@ -238,48 +243,44 @@ int holdfast_launch_execute(struct holdfast_launch *plan);
  */
 bool holdfast_is_root_controlled(const char *path);
 
-/* ---- the connections of runs: connections.c ------------------------------------------------- */
+/* ---- the programs of runs: exec_filter.c ---------------------------------------------------- */
 
 /*
- * Makes connect(2) wait for an answer, in the calling thread and all of its descendants. Addresses
- * with the size of an IPv4 address pass at once. That of IPv6 is also the size of Podman's path.
+ * Makes execve(2) and execveat(2) wait for an answer, in the calling thread and all of its
+ * descendants.
  *
  * Returns the listener. Fails with -EACCES without CAP_SYS_ADMIN or PR_SET_NO_NEW_PRIVS, and with
  * -EBUSY if another filter has a listener. Async-signal-safe. See seccomp_unotify(2).
  */
-int holdfast_connections_filter(void);
+int holdfast_exec_filter(void);
 
-/* The descriptors that a filtered run hands to the process that answers it. */
-struct holdfast_watched_run {
-    int listener, log;
-    int kill_switch[2];
-};
-
-/* Sends the descriptors, and waits while the socket is full. Async-signal-safe. */
-int holdfast_connections_send(int socket, struct holdfast_watched_run run);
-/* Returns 1, with -1 for each descriptor that was lost, or 0 if the socket is closed. */
-int holdfast_connections_receive(int socket, struct holdfast_watched_run *run);
-
-/* A call of connect(2) that waits for its answer. */
-struct holdfast_connection {
+/* A call that waits for its answer. The addresses are in the caller's memory. */
+struct holdfast_exec {
     uint64_t id;
     pid_t thread;
-    char path[109];         /* empty unless the address is the path of a Unix socket */
-    char resolved[512];     /* without symbolic links; empty if the path leads nowhere */
+    uint64_t path, arguments;
+    uint8_t pointer_size;
 };
 
 /*
- * Waits for the next call, and looks its path up, which can block.
+ * Waits for the next call.
  *
  * Returns 1, or 0 when all filtered processes are gone. Fails with -EINTR, or with -ENOENT if the
  * caller was interrupted.
  */
-int holdfast_connections_next(int listener, struct holdfast_connection *call);
+int holdfast_exec_next(int listener, struct holdfast_exec *call);
+/*
+ * Copies the start of a string from the caller, and returns the length of that part. `capacity` is
+ * at most 4096. It blocks if the memory is mapped from a file system that hangs.
+ */
+ssize_t holdfast_exec_text(
+    const struct holdfast_exec *call, uint64_t address, void *buffer, size_t capacity);
+/* Returns the address of an argument, or 0 at the end of the list. */
+uint64_t holdfast_exec_argument(const struct holdfast_exec *call, uint32_t index);
+/* Returns whether the call still waits, which proves that its thread's ID was not reused. */
+bool holdfast_exec_is_waiting(int listener, uint64_t id);
 /* Lets the call continue if `error` is 0, and otherwise makes it fail. */
-void holdfast_connections_answer(int listener, uint64_t id, int error);
-
-/* Opens the file of `fd` again: for writing, or only as a reference (O_PATH). */
-int holdfast_reopen(int fd, bool for_writing);
+void holdfast_exec_answer(int listener, uint64_t id, int error);
 
 /* ---- background work: background.c ---------------------------------------------------------- */
 
@@ -521,6 +522,8 @@ pid_t holdfast_watchdog_start(int64_t boot_nanoseconds);
  * Fails with -ECHILD, without killing anything, if the process is not a child of the caller.
  */
 int holdfast_kill_and_reap(pid_t number);
+/* Continues a child if a signal has stopped it, and returns whether it was stopped. */
+bool holdfast_continue_child(pid_t number);
 
 /* ---- a child that is suspended before its exec: suspended.c --------------------------------- */
 

@@ -16,7 +16,7 @@ package struct RunDetails: Hashable, Sendable {
     package var orphanCount: UInt32
     /// Whether the run was killed because it outlived its grace period.
     package var wasKilledAfterGrace = false
-    /// Whether `success_codes` reverses the usual meaning of the exit code.
+    /// Whether the usual meaning of the exit code is reversed, by `success_codes` or by a refused program.
     ///
     /// A code other than 0 is then a success, and 0 is a failure.
     package var isExitCodeOverridden = false

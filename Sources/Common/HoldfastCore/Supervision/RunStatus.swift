@@ -10,8 +10,13 @@ package struct RunStatus: Hashable, Sendable {
     ///
     /// The job chooses the text, so only users who may read its logs may see it.
     package var text: String?
+    /// Why the run has failed although it continues, which every user may read (G32).
+    ///
+    /// Only the guard sets it, so `ByteCodec.runStatus` omits it.
+    package var failure: String?
 
-    package init(processID: Int32, isReady: Bool, text: String? = nil) {
+    package init(processID: Int32, isReady: Bool, text: String? = nil, failure: String? = nil) {
+        self.failure = failure
         self.processID = processID
         self.isReady = isReady
         self.text = text

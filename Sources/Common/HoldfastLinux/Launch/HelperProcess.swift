@@ -39,6 +39,12 @@ package struct HelperProcess {
         }
     }
 
+    /// Adopts a helper that the previous image of this process has forked.
+    package init(inheriting socket: Int32, processID: Int32) throws(SystemCallFailure) {
+        self.socket = UnixSeqpacketSocket(try InheritedDescriptor.adopt(socket))
+        self.processID = processID
+    }
+
     /// Forks a helper that keeps copies of `descriptors` until this process has exited.
     ///
     /// The helper then does the last close of each. The call waits at most about a second.
@@ -86,6 +92,9 @@ package struct HelperProcess {
     package func kill() {
         Glibc.kill(self.processID, SIGKILL)
     }
+
+    /// Continues the helper if a signal has stopped it, and returns whether it was stopped.
+    package func continueIfStopped() -> Bool { holdfast_continue_child(self.processID) }
 
     /// Waits up to `milliseconds` for the helper to reply or exit.
     package func wait(milliseconds: Int32) {

@@ -59,6 +59,12 @@ package struct ProcStat: Hashable, Sendable {
         return holdfast_read_state(processID, &process) == 0 && process.has_memory
     }
 
+    /// Returns whether a process is known to have lost its address space, unlike one that cannot be read.
+    package static func hasLostMemory(_ processID: Int32) -> Bool {
+        var process = holdfast_process()
+        return holdfast_read_state(processID, &process) == 0 && !process.has_memory
+    }
+
     /// Opens a pidfd for the process that currently has this PID.
     ///
     /// It never blocks.

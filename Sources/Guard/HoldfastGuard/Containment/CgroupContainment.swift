@@ -416,12 +416,13 @@ final class CgroupContainment: ContainmentStrategy {
     func state(_ child: SupervisedProcessTree) -> Cgroup.State? { child.cgroup.group?.state }
 
     func isHalted(_ child: SupervisedProcessTree) -> Bool {
+        // Look outside first, because `hf-exec` can move a process into the cgroup at any time (G32).
+        guard child.attachment != nil || self.escapedProcesses.isHalted(child) else { return false }
         // After a successful write to cgroup.kill, every process in the group has SIGKILL pending.
         let isKilled =
             self.state(child)?.contains(.populated) == false
             || (try? child.cgroup.group?.kill()) != nil
-        guard isKilled else { return false }
-        guard child.attachment != nil else { return self.escapedProcesses.isHalted(child) }
+        guard isKilled, child.attachment != nil else { return isKilled }
         // A lock holder is not a descendant of the guard, and may have left its cgroup.
         return ProcStat.hasExited(child.pidfd) || ProcStat.isQuiescent(child.processID)
     }

@@ -74,10 +74,15 @@ package final class ChildLauncher {
         }
     }
 
+    /// The helper that judges the programs of a child (G32).
+    package struct ExecFilter {
+        let socket: UnixSeqpacketSocket
+        /// The packet with which the child hands over its listener.
+        let request: [UInt8]
+    }
+
     private let devNull: OwnedDescriptor
     private let openFileLimits: CurrentProcess.OpenFileLimits
-    /// The process that answers the connections of new runs, once one has needed it.
-    private var watcher: HelperProcess?
 
     /// Creates a launcher.
     ///
@@ -125,6 +130,7 @@ package final class ChildLauncher {
     ///   - output: The child's standard output and standard error. The caller keeps ownership.
     ///   - extraEnvironment: An additional environment entry.
     ///   - runner: The runner to execute. Its environment is only `extraEnvironment`.
+    ///   - filter: The helper for the child's programs, or `nil` if it may start any.
     ///   - rlimitTag: The child's `RunEnvironmentTag.rlimitValue`, or 0 for none.
     ///   - timerSlack: The child's timer slack in nanoseconds, or 0 to inherit it.
     ///   - deadline: The time from which the child must not execute its command.
@@ -134,7 +140,8 @@ package final class ChildLauncher {
     /// - Throws: `Failure` if the child cannot be forked.
     package func start(
         _ spec: LaunchSpec, in placement: CgroupPlacement, output: OwnedDescriptor,
-        extraEnvironment: String? = nil, runner: Runner? = nil, rlimitTag: UInt64 = 0,
+        extraEnvironment: String? = nil, runner: Runner? = nil, filter: ExecFilter? = nil,
+        rlimitTag: UInt64 = 0,
         timerSlack: UInt64 = 0,
         before deadline: ClockReading, watching clock: VMPauseAndCloneDetector? = nil
     ) throws(Failure) -> LaunchedChild {
@@ -162,7 +169,13 @@ package final class ChildLauncher {
         let daemonSockets = CStringArray(Self.daemonSockets(for: spec))
         defer { withExtendedLifetime(daemonSockets) {} }
         plan.daemon_sockets = daemonSockets.base
-        plan.watcher = spec.daemonAccess == .allowed ? -1 : try self.watcherSocket()
+        let request = UnsafeMutableRawBufferPointer.allocate(
+            byteCount: filter?.request.count ?? 0, alignment: 1)
+        defer { request.deallocate() }
+        request.copyBytes(from: filter?.request ?? [])
+        plan.exec_helper = filter?.socket.fileDescriptor ?? -1
+        plan.exec_request = UnsafeRawPointer(request.baseAddress)
+        plan.exec_request_size = request.count
         let runnerTexts = runner.map { runner in
             (
                 path: CStringArray([runner.path]),
@@ -216,32 +229,6 @@ package final class ChildLauncher {
         return spec.daemonAccess == .refused ? paths : []
     }
 
-    /// The watcher, unless it has exited and may have been reaped.
-    private var liveWatcher: HelperProcess? {
-        guard case .wouldBlock? = self.watcher?.socket.receive() else { return nil }
-        return self.watcher
-    }
-
-    private func watcherSocket() throws(Failure) -> Int32 {
-        do throws(SystemCallFailure) {
-            if let live = self.liveWatcher { return live.socket.fileDescriptor }
-            if self.watcher.take() != nil {
-                GuardLog.write("hf-connect was killed, and with it its jobs; starting a new one")
-            }
-            let watcher = try ConnectionWatcherProcess.start()
-            self.watcher = watcher
-            return watcher.socket.fileDescriptor
-        } catch {
-            throw .step(.connections, errorNumber: error.errorNumber)
-        }
-    }
-
-    /// Ends the watcher, and with it every run that it serves.
-    func stopWatcher() {
-        self.liveWatcher?.killAndReap()
-        self.watcher = nil
-    }
-
     private func plan(
         _ spec: LaunchSpec, in placement: CgroupPlacement, before deadline: ClockReading
     ) -> holdfast_launch {
@@ -280,6 +267,11 @@ package final class ChildLauncher {
             default: .step(step, errorNumber: latest.error)
             }
         return latest.state == HOLDFAST_LAUNCH_FAILED ? .failed(failure) : .preparing(failure)
+    }
+
+    /// Returns whether a child that has reached its exec has handed its listener to the helper.
+    static func isFiltered(_ report: OwnedDescriptor) -> Bool {
+        holdfast_launch_progress(report.rawValue ?? -1).is_filtered
     }
 
     /// Calls `body` with the strings as a null-terminated array of C strings, as execve(2) expects.

@@ -92,7 +92,7 @@ extension GuardLoop {
     /// The state that the next process image needs, except for the `ReexecKillTimer`.
     var serialized: SerializedGuardState {
         let listening = self.listener.descriptors
-        return SerializedGuardState(
+        var saved = SerializedGuardState(
             options: self.setup.options, parentID: self.setup.parentID,
             openFileLimits: self.setup.openFileLimits, latencies: self.setup.latencies,
             listener: listening.socket, lock: listening.lock, strategy: self.strategy.serialized,
@@ -108,6 +108,8 @@ extension GuardLoop {
             pipes: self.pipes.sorted { left, right in left.key < right.key }
                 .map { name, pipe in .init(name: name, descriptor: pipe.rawValue ?? -1) },
             machine: self.machine)
+        saved.execHelpers = self.serializedExecHelpers
+        return saved
     }
 
     /// Restores the state of the previous process image, and handles the events that occurred
@@ -161,6 +163,7 @@ extension GuardLoop {
         }
         // Without cgroups, a kill would also take the runs that are not registered yet.
         self.perform(damagedSlots.map { .kill(slot: $0) })
+        self.restore(execHelpers: saved.execHelpers)
         self.reapOrphans()
         if self.strategy.containment == .cgroup { self.releaseUnusedLockCgroups() }
         self.needsTemporaryFileRemoval = true

@@ -51,8 +51,15 @@ extension SerializedGuardState {
             writer.write(pipe.descriptor)
         }
         writer.write(try self.machine.encoded())
+        writer.write(trailing: Self.trailingFields, of: self)
         return writer.bytes
     }
+
+    private static let trailingFields: [OptionalFieldCodec<Self>] = [
+        .init(
+            128, .list(of: ExecHelper.codec, limit: Limits.runCount), default: [],
+            get: { $0.execHelpers }, set: { $0.execHelpers = $1 })
+    ]
 
     /// Decodes and validates the guard's state.
     ///
@@ -70,6 +77,7 @@ extension SerializedGuardState {
                 throw GuardStateDecodingError.unsupportedVersion(version)
             }
             (self, machineBytes) = try reader.serializedGuardState()
+            self = try reader.read(trailing: Self.trailingFields, into: self)
             try reader.finishWithUnknownFields()
         } catch let error as GuardStateDecodingError {
             throw error
@@ -93,7 +101,9 @@ extension SerializedGuardState {
         let areAttachments = zip(self.children, live).allSatisfy { child, live in
             (child.mode != nil) == (live.attachment != nil)
         }
-        guard areAttachments else { throw .inconsistent(.children) }
+        guard areAttachments,
+            Set(live.map(\.slot)).isSuperset(of: self.execHelpers.flatMap(\.slots))
+        else { throw .inconsistent(.children) }
         let names = self.machine.launchedRunNames + self.machine.unacknowledgedExitNames
         guard self.pipes.map(\.name) == names.sorted() else { throw .inconsistent(.pipes) }
         guard self.machine.needsKernelTimer == (self.kernelDeadline != nil),
@@ -119,6 +129,20 @@ extension SerializedGuardState {
         guard areDistinct, sortedDescriptors.first ?? 0 > 2 else {
             throw .inconsistent(.descriptors)
         }
+    }
+}
+
+extension SerializedGuardState.ExecHelper {
+    fileprivate static let codec = ByteCodec<Self> {
+        $0.write($1.socket)
+        $0.write($1.processID)
+        $0.write(list: $1.slots) { $0.write(UInt32(truncatingIfNeeded: $1)) }
+    } read: { (r) throws(WireFormatError) in
+        Self(
+            socket: try r.integer(), processID: try r.integer(in: 2...Int32.max),
+            slots: try r.list(limit: Limits.runCount) { (r) throws(WireFormatError) in
+                Int(try r.integer(UInt32.self))
+            })
     }
 }
 

@@ -99,6 +99,19 @@ package struct SerializedGuardState: Equatable, Sendable {
         }
     }
 
+    /// The socket and PID of an `hf-exec`, and the slots of the runs whose programs it judges.
+    package struct ExecHelper: Equatable, Sendable {
+        package var socket: Int32
+        package var processID: Int32
+        package var slots: [Int]
+
+        package init(socket: Int32, processID: Int32, slots: [Int]) {
+            self.socket = socket
+            self.processID = processID
+            self.slots = slots
+        }
+    }
+
     /// The read end of the log pipe of a run that is alive or whose exit is unacknowledged.
     package struct Pipe: Equatable, Sendable {
         package var name: RunID
@@ -128,6 +141,7 @@ package struct SerializedGuardState: Equatable, Sendable {
     package var kernelDeadline: ClockReading?
     package var reexecTimer: ReexecKillTimer?
     package var sentinel: Sentinel?
+    package var execHelpers: [ExecHelper] = []
     /// The children that are live in `machine`, in ascending order of slot.
     package var children: [Child]
     /// The log pipe of each live run and each unacknowledged exit, in ascending order of run name.
@@ -172,7 +186,7 @@ package struct SerializedGuardState: Equatable, Sendable {
             if let launch = child.launch { result.append(launch.reportSocket) }
         }
         if let sentinel = self.sentinel { result.append(sentinel.socket) }
-        return result + self.pipes.map { pipe in pipe.descriptor }
+        return result + self.execHelpers.map(\.socket) + self.pipes.map { pipe in pipe.descriptor }
     }
 }
 

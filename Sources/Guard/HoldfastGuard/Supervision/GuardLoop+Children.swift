@@ -110,12 +110,16 @@ extension GuardLoop {
         } catch {
             throw .step(.parentDeath, errorNumber: error.errorNumber)
         }
+        let helper = spec.daemonAccess == .allowed ? nil : try self.requireExecHelper()
         let cgroup = try self.makeCgroup(spec)
         do {
             let runner = spec.plan.isEmpty ? nil : try self.makeRunner(for: spec, in: cgroup)
-            let launched = try self.launch(spec, cgroup, runner?.0, output: pipe.writing, deadline)
+            let filter = helper.map { self.filter(of: $0, for: slot, in: cgroup) }
+            let launched = try self.launch(
+                spec, cgroup, runner?.0, filter, output: pipe.writing, deadline)
             try self.register(launched, spec, cgroup, pipe.reading, killSwitch, slot, deadline)
             self.children[slot]?.channel = runner?.1
+            self.children[slot]?.execHelperID = helper?.processID
             if let fd = runner?.1.socket.rawValue { self.sentinel?.retain(pipe: fd) }
             return launched.processID
         } catch {
@@ -140,6 +144,7 @@ extension GuardLoop {
 
     private func launch(
         _ spec: LaunchSpec, _ cgroup: ChildCgroup, _ runner: ChildLauncher.Runner?,
+        _ filter: ChildLauncher.ExecFilter?,
         output: OwnedDescriptor, _ deadline: ClockReading
     ) throws(ChildLauncher.Failure) -> ChildLauncher.LaunchedChild {
         let placement: ChildLauncher.CgroupPlacement
@@ -150,7 +155,7 @@ extension GuardLoop {
         }
         return try self.launcher.start(
             spec, in: placement, output: output,
-            extraEnvironment: self.strategy.environmentTag(cgroup), runner: runner,
+            extraEnvironment: self.strategy.environmentTag(cgroup), runner: runner, filter: filter,
             rlimitTag: self.tag.rlimitValue(launch: cgroup.launchNumber),
             timerSlack: RunEnvironmentTag.timerSlack(launch: cgroup.launchNumber), before: deadline,
             watching: self.vmClock)
@@ -310,6 +315,7 @@ extension GuardLoop {
             return self.releaseLockCgroup(child.cgroup)
         }
         self.strategy.release(child.cgroup, processID: child.processID)
+        self.stopUnusedExecHelpers()
         if child.mayHaveTemporaryFiles { self.needsTemporaryFileRemoval = true }
     }
 
@@ -348,6 +354,7 @@ extension GuardLoop {
     /// whether the process tree is empty.
     private func reportExit(_ slot: Int, isEmpty: Bool) {
         guard let child = self.child(slot) else { return }
+        if child.execHelperID != nil { self.consultExecHelpers() }
         self.reportUntaggedKill()
         if isEmpty { self.reportUsage(of: child, slot) }
         if let status = child.unreportedExit {
@@ -506,6 +513,9 @@ extension GuardLoop {
             if let slot = known[pid], self.child(slot)?.hasExited == false {
                 self.reap(slot)
             } else {
+                if self.execHelpers.contains(where: { $0.process.processID == pid }) {
+                    self.consultExecHelpers()
+                }
                 let launch =
                     self.helpers.remove(pid) == nil ? self.strategy.launch(ofOrphan: pid) : nil
                 guard let usage = ChildReaper.reap(orphan: pid), let launch else { continue }

@@ -55,9 +55,18 @@ extension GuardLoop {
     func finishLaunch(_ slot: Int, hasExited: Bool) {
         guard let child = self.child(slot), let launch = child.launch else { return }
         self.poller.remove(launch.reportSocket.rawValue ?? -1)
-        switch ChildLauncher.progress(of: launch.reportSocket) {
-        case .executing: self.reportLaunched(child, slot)
+        let progress = ChildLauncher.progress(of: launch.reportSocket)
+        if hasExited, child.execHelperID != nil { self.consultExecHelpers() }
+        switch progress {
+        case .executing:
+            if !ChildLauncher.isFiltered(launch.reportSocket) {
+                self.children[slot]?.execHelperID = nil
+            }
+            self.reportLaunched(child, slot)
         case _ where !hasExited: return
+        // Only an exit can carry the reason, and another host would refuse the program too (G32).
+        case .failed(.step(.execute, _)) where self.machine.hasFailed(slot):
+            self.reportLaunched(child, slot)
         case .preparing(let failure)
         where (child.isKilled || child.wasSignaled)
             && (failure == .killedAtClone || !Clocks.read().hasReached(launch.deadline)):

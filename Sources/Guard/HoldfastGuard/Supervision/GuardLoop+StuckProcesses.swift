@@ -53,7 +53,12 @@ extension GuardLoop {
                 !child.hasExited
             else { continue }
             remaining -= 1
-            guard let pid = self.strategy.findStray(of: child) else { continue }
+            let stray = self.strategy.findStray(of: child)
+            self.children[slot]?.strayID = stray
+            // `su` is outside until it starts its command, which brings it back (G32).
+            guard let pid = stray, child.execHelperID == nil || pid == child.strayID else {
+                continue
+            }
             self.perform(self.machine.receive(.strayFound(slot: slot, processID: pid), at: now))
         }
     }

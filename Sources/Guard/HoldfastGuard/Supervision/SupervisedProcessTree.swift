@@ -80,6 +80,10 @@ struct SupervisedProcessTree {
     var awaitsExitVerification = false
     /// Whether one of the child's processes was seen outside its cgroup.
     var hasEscaped = false
+    /// The PID of the helper that judges the run's programs, if any does (G32).
+    var execHelperID: Int32?
+    /// The process that the latest search for strays has found outside the run's cgroup.
+    var strayID: Int32?
 
     struct Attachment {
         let nonce: Nonce

@@ -53,6 +53,7 @@ extension GuardFrame {
             var writer = Self.makeWriter(GuardReportOpcode.exited.rawValue)
             try writer.runName(name)
             try writer.runExit(runExit)
+            writer.write(trailing: RunExit.trailingFields, of: runExit)
             return [try writer.finished()]
         case .revoked(let name): return [try Self.frame(.revoked, name) { _ in }]
         case .retired(let epoch): return [try Self.frame(.retired, epoch)]
@@ -71,7 +72,12 @@ extension GuardFrame {
             for name in names { try writer.runName(name) }
             return [try writer.finished()]
         case .status(let name, let status):
-            return [try Self.frame(.status, name) { ByteCodec.runStatus.write(&$0, status) }]
+            return [
+                try Self.frame(.status, name) { writer in
+                    ByteCodec.runStatus.write(&writer, status)
+                    writer.write(trailing: RunStatus.trailingFields, of: status)
+                }
+            ]
         case .controlled(let name, let request, let result):
             return [
                 try Self.frame(.controlled, name) { writer in
@@ -131,6 +137,15 @@ extension GuardFrame {
         writer.write(raw: trailing.bytes)
         return frames + [try writer.finished()]
     }
+}
+
+extension RunStatus {
+    /// The fields that the guard adds to a runner's status.
+    static let trailingFields: [OptionalFieldCodec<Self>] = [
+        .init(
+            128, .text(limit: Limits.runMessageBytes), get: { $0.failure }, set: { $0.failure = $1 }
+        )
+    ]
 }
 
 extension ByteWriter {

@@ -44,7 +44,9 @@ package struct GuardReportDecoder: Equatable, Sendable {
             report = .launchFailed(
                 try reader.runName(), step: try reader.value(.step),
                 errorNumber: try reader.integer())
-        case .exited: report = .exited(try reader.runName(), try reader.runExit())
+        case .exited:
+            let (name, exit) = (try reader.runName(), try reader.runExit())
+            report = .exited(name, try reader.read(trailing: RunExit.trailingFields, into: exit))
         case .revoked: report = .revoked(try reader.runName())
         case .retired: report = .retired(epoch: try reader.integer())
         case .fenced: report = .fenced(epoch: try reader.integer())
@@ -57,7 +59,10 @@ package struct GuardReportDecoder: Equatable, Sendable {
             var names: [RunID] = []
             for _ in 0..<count { names.append(try reader.runName()) }
             report = .stuck(names)
-        case .status: report = .status(try reader.runName(), try ByteCodec.runStatus.read(&reader))
+        case .status:
+            let (name, status) = (try reader.runName(), try ByteCodec.runStatus.read(&reader))
+            report = .status(
+                name, try reader.read(trailing: RunStatus.trailingFields, into: status))
         case .controlled:
             report = .controlled(
                 try reader.runName(), request: try reader.integer(),

@@ -1,4 +1,4 @@
-/// Whether a run may connect to the daemons that would start work outside it (G32).
+/// Whether a run may start programs that hand work to a daemon of its host (G32).
 package enum DaemonAccess: UInt8, Hashable, Sendable, CaseIterable {
     case allowed = 1
     case refused = 2
@@ -7,25 +7,9 @@ package enum DaemonAccess: UInt8, Hashable, Sendable, CaseIterable {
 }
 
 /// The sockets of the daemons that start work on a client's behalf.
+///
+/// They decide only whether a run needs the filter of its programs.
 package enum DaemonSocket {
-    /// Returns the daemon that listens at a path, or `nil` if it is none of them.
-    package static func owner(of path: String) -> String? {
-        let names = path.utf8.split(separator: UInt8(ascii: "/")).map {
-            String(decoding: $0, as: UTF8.self)
-        }
-        switch (names.dropLast().last, names.last) {
-        case (_, "docker.sock"): return "Docker"
-        case (_, "podman.sock"): return "Podman"
-        case (_, "containerd.sock"): return "containerd"
-        case (_, "system_bus_socket"), ("systemd", "private"), ("systemd", "io.systemd.Manager"):
-            return "systemd"
-        case ("systemd", "io.systemd.Login"): return "logind"
-        case (_, "bus") where names.count == 4 && names.starts(with: ["run", "user"]):
-            return "systemd"
-        default: return nil
-        }
-    }
-
     /// Returns the usual paths of the container daemons for a user.
     package static func containerPaths(of userID: UInt32) -> [String] {
         ["/run", "/run/user/\(userID)"].flatMap {

@@ -89,7 +89,7 @@ package enum GuardReport: Hashable, Sendable {
     ///
     /// On a new connection, it is sent for every run that is being stopped.
     case stopping(RunID)
-    /// The latest state that the runner of a launch with a plan has reported.
+    /// The latest state that the runner of a launch with a plan has reported, or that the guard has noticed.
     ///
     /// The report follows `launched`, and is repeated on every new connection.
     case status(RunID, RunStatus)
@@ -416,10 +416,20 @@ package struct RunExit: Hashable, Sendable {
     /// The time from the exec until the main process exited.
     package var duration: Duration
     package var details: RunDetails
+    /// Why the run has failed, whatever its status (G32).
+    package var failure: String?
+
+    static let trailingFields: [OptionalFieldCodec<Self>] = [
+        .init(
+            128, .text(limit: Limits.runMessageBytes), get: { $0.failure }, set: { $0.failure = $1 }
+        )
+    ]
 
     package init(
-        status: Status, cause: Cause, duration: Duration, details: RunDetails = RunDetails()
+        status: Status, cause: Cause, duration: Duration, details: RunDetails = RunDetails(),
+        failure: String? = nil
     ) {
+        self.failure = failure
         self.status = status
         self.cause = cause
         self.duration = duration

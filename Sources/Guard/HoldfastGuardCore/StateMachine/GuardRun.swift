@@ -62,6 +62,8 @@ struct GuardRun: Hashable, Sendable {
     var cause = RunExit.Cause.natural
     /// The details of the exit that are known so far.
     var details = RunDetails()
+    /// The first reason for which the run has failed, whatever its exit status (G32).
+    var failure: String?
     /// When an operator last requested a signal for the run, or when a lock holder was warned (G28).
     var signaledAt: ClockReading?
     /// Whether the kernel's OOM killer has killed a process of the run.
@@ -143,8 +145,17 @@ struct GuardRun: Hashable, Sendable {
     /// The reports that tell an agent the current state of the run.
     var reports: [GuardEffect] {
         let launched = GuardEffect.report(.launched(self.name, processID: self.jobID))
-        guard let status = self.runner?.status else { return [launched] }
-        return [launched, .report(.status(self.name, status))]
+        return [launched] + self.statusReport
+    }
+
+    /// The report of the run's status, unless there is none or a runner has yet to name the job's process.
+    var statusReport: [GuardEffect] {
+        let ownStatus =
+            self.hasRunner || self.failure == nil
+            ? nil : RunStatus(processID: self.processID, isReady: self.isReady)
+        guard var status = self.runner?.status ?? ownStatus else { return [] }
+        status.failure = self.failure
+        return [.report(.status(self.name, status))]
     }
 
     /// Records the exit of the process that the guard started.
@@ -201,6 +212,8 @@ struct GuardRun: Hashable, Sendable {
         var exit = RunExit(
             status: mainExit.status, cause: self.cause, duration: mainExit.duration,
             details: self.details)
+        // mutant g32FailureOutlastsExit: ()
+        exit.failure = self.failure
         // Orphans that the run waited for exited on their own, so they are not counted.
         if self.stopState == .notRequested { exit.details.orphanCount = 0 }
         // An OOM kill explains any failure that a runner saw. A job that succeeded has handled it,

@@ -16,7 +16,7 @@ extension GuardStateMachine {
         self.runs[slot]?.isBlocked = false
         self.runs[slot]?.processID = processID
         self.runs[slot]?.launchedAt = now
-        return [.report(.launched(run.name, processID: processID))]
+        return self.runs[slot]?.reports ?? []
     }
 
     /// Frees the slot of a failed launch.
@@ -98,7 +98,7 @@ extension GuardStateMachine {
         var runner = run.runner ?? RunnerState(stage: .closed)
         runner.status = status
         self.runs[slot]?.runner = runner
-        return [.report(.status(run.name, status))]
+        return self.runs[slot]?.statusReport ?? []
     }
 
     /// Notes the kill in every run that may have owned the process, and fails a run that has evidently lost work.

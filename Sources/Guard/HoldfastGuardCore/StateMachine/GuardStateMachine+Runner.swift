@@ -51,7 +51,7 @@ extension GuardStateMachine {
         }
         guard status != run.runner?.status else { return [] }
         self.runs[slot]?.runner?.status = status
-        return [.report(.status(run.name, status))]
+        return self.runs[slot]?.statusReport ?? []
     }
 
     /// Takes over from a runner whose connection has closed.

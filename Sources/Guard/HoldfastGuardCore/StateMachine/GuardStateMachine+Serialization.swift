@@ -68,6 +68,9 @@ extension GuardStateMachine {
         .init(
             128, .text(limit: Limits.runMessageBytes), get: { $0.cgroupFailure },
             set: { $0.cgroupFailure = $1 }),
+        .init(
+            129, .list(of: StoredFailure.codec, limit: Limits.runCount), default: [],
+            get: { $0.storedFailures }, set: { $0.storedFailures = $1 }),
     ]
 
     /// Rebuilds the indexes of runs by key and of attachments by nonce.

@@ -5,7 +5,7 @@
 struct UnacknowledgedExits: Hashable, Sendable {
     struct Entry: Hashable, Sendable {
         let name: RunID
-        let exit: RunExit
+        var exit: RunExit
     }
 
     private(set) var entries: [Entry] = []
@@ -32,6 +32,13 @@ struct UnacknowledgedExits: Hashable, Sendable {
 
     mutating func insert(_ name: RunID, _ runExit: RunExit) {
         self.entries.insert(Entry(name: name, exit: runExit), at: self.index(of: name))
+    }
+
+    /// Restores the failures of the exits, which the serialized state keeps apart.
+    mutating func setFailures(_ reasons: [RunID: String]) {
+        for (index, entry) in self.entries.enumerated() {
+            self.entries[index].exit.failure = reasons[entry.name]
+        }
     }
 
     /// Removes the exit of a run, and returns whether it was present.
