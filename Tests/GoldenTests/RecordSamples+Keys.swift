@@ -151,7 +151,7 @@ extension RecordSamples {
                 $0.onQuorumLoss = .stop
                 $0.freezeLimit = .seconds(60)
                 $0.logs = LogPolicy(fileBytes: 4096, fileCount: 7)
-                $0.orphanPolicy = .wait
+                $0.leftovers = .wait
                 $0.attributes = [.umask: 0o27, .nice: -5]
                 $0.alertHooks = AlertHooks(
                     onFailure: ["/bin/page"], onRecovery: ["/bin/clear"],
@@ -165,12 +165,27 @@ extension RecordSamples {
                 $0.placement.addresses = ["192.0.2.10/24", "2001:db8::a/64"].compactMap(
                     IPPrefix.init)
             },
-            self.job("strict") { $0.isStrict = true },
+            self.job("strict") {
+                $0.refusesOutsideWork = true
+                $0.freezeLimit = .seconds(30)
+            },
             self.job("strict-with-exceptions") {
-                ($0.isStrict, $0.allowsOutsideWork, $0.freezesWithoutLimit) = (true, true, true)
+                $0 = $0.admitted
                 $0.successCodes = Array(0...9)
             },
-            self.job("literal") { ($0.isStrict, $0.isLiteral) = (true, true) },
+            self.job("literal") {
+                $0.refusesOutsideWork = true
+                $0.freezeLimit = .seconds(30)
+                $0.isLiteral = true
+            },
+            self.job("unchecked") {
+                $0.plan[.state] = ["app"]
+                $0.plan.environmentFiles = [RunPlan.EnvironmentFile(path: "/etc/app.env")]
+                $0.checks = .environmentFile
+                $0.refusesOutsideWork = true
+                $0.isLiteral = true
+                $0.needsListedAccount = true
+            },
             self.job("listed-account") {
                 ($0.role, $0.user, $0.needsListedAccount) = (.operator, "app", true)
             },
@@ -298,9 +313,11 @@ extension RecordSamples {
                     missed: MissedTickPolicy(run: .once), overlap: .replace, onLost: .hold)
             ),
         ]
-        return rules.map { name, rule in self.job("rule-\(name)") { $0.schedule = rule } } + [
+        return rules.map { name, rule in
+            self.job("rule-\(name)") { $0 = JobSpec(command: $0.command, schedule: rule) }
+        } + [
             self.job("accepted-skips") {
-                $0.schedule = rules[0].1
+                $0 = JobSpec(command: $0.command, schedule: rules[0].1)
                 $0.schedule?.acceptsSkips = true
                 $0.schedule?.acceptsMisses = true
             },

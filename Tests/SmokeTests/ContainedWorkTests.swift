@@ -57,7 +57,9 @@ struct ContainedWorkTests {
         }
     }
 
-    @Test("C42: The jobs that rc3 has stored are refused only when they change")
+    @Test(
+        "C42: The jobs that rc3 has stored say what they do, and their files follow the same rules as any"
+    )
     func storedJobs() throws {
         // The release of a restored cluster waits for a lease.
         try Cluster.run(.init(size: 1, leaseSeconds: 10)) { cluster in
@@ -70,34 +72,30 @@ struct ContainedWorkTests {
                 """)
             try cluster.retryUntilSuccess("holdfast recover --name test")
             let first = try cluster.waitUntilRunning("remote")
-            func apply(_ edit: String) -> String {
-                "sed '\(edit)' hazards.yaml | holdfast apply - --set hazards --min-healthy-time 0s"
+            for command in ["check hazards.yaml", "check hazards.yaml --cluster"] {
+                try cluster.expectCommand("holdfast " + command, status: 1)
             }
-            try cluster.retryUntilSuccess(
-                "holdfast status | grep \"'command': remote, worker@1, worker@2\"")
-            try cluster.expectCommand("holdfast status", prints: "network file system: ledger")
-            try cluster.expectCommand("holdfast check hazards.yaml", status: 1)
-            try cluster.expectCommand("holdfast check hazards.yaml --cluster")
-            try cluster.expectCommand(apply("") + " | grep -c unchanged | grep -x 6")
-            for edit in ["s/remote: {/&description: a, /", "s/app/b/", "s/ledger: {/&nice: 1, /"] {
-                try cluster.expectCommand(apply(edit), status: 65, prints: "cannot accept job")
-            }
-            // Only the file shows this error, and YAML's reading equals the stored definition.
-            let cut = "s/remote: {shell: \\(.*\\)}/remote:\\n    shell: \\1 #ops/"
-            try cluster.expectCommand(apply(cut), prints: "the next change will be refused")
             try cluster.expectCommand(
-                apply(cut + "; s/db/db2/"), status: 65, prints: ":5:12: YAML takes")
-            try cluster.expectCommand(apply("s/instances: 2/instances: 3/"), prints: "worker@3")
+                "holdfast apply hazards.yaml --set hazards", status: 65, prints: "cannot accept job"
+            )
+            try cluster.expectCommand(
+                "holdfast get --show-env | tee stored.yaml", prints: "outside_work: allow",
+                "freeze_limit: never",
+                "unchecked: [state_directory]")
+            try cluster.expectCommand(
+                "holdfast apply stored.yaml --set hazards | grep -c unchanged | grep -x 6")
             try cluster.expectCommand("holdfast queue add mail -- sh -c 'true || ssh db work'")
-            try cluster.expectCommand(
-                apply(
-                    "s/instances: 2/instances: 3/; s/remote: {/&outside_work: allow, literal: true, /"
-                ))
             #expect(try cluster.waitUntilRunning("remote").pid == first.pid)
-            for command in ["undo remote", "restart worker@"] {
+
+            // A file that lacks those lines is an ordinary change, which `undo` takes back.
+            try cluster.expectCommand(
+                "sed '/patient:/,/outside_work/{/outside_work/d}' stored.yaml | holdfast apply - --set hazards --min-healthy-time 0s"
+            )
+            try cluster.expectCommand("! holdfast get patient | grep outside_work")
+            for command in ["undo patient", "restart worker@"] {
                 try cluster.expectCommand("HOLDFAST_MIN_HEALTHY_TIME=0 holdfast \(command)")
             }
-            try cluster.expectCommand("! holdfast get remote | grep outside_work")
+            try cluster.expectCommand("holdfast get --show-env | diff - stored.yaml")
         }
     }
 

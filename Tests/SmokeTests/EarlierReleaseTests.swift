@@ -55,6 +55,50 @@ struct EarlierReleaseTests {
         }
     }
 
+    /// Restores a backup and runs `script` beside the files of its release, while the cluster is on hold.
+    private static func restore(_ backup: String, of release: String, _ script: String) throws {
+        try Cluster.run(.init(size: 1, leaseSeconds: 10)) { cluster in
+            try cluster.hosts[0].start()
+            try cluster.hosts[0].waitUntilResponding()
+            try cluster.expectCommand(
+                "cp \(Self.directory)/\(release)/* . && holdfast init test --from \(backup)")
+            try cluster.retryUntilSuccess("holdfast ps | grep '^held .*held because'")
+            try cluster.expectCommand("set -ex; " + script)
+        }
+    }
+
+    @Test("C42: Each kind of job that rc4 has stored equals its file, and what 'get' prints")
+    func kindsOfRC4() throws {
+        try Self.restore(
+            "kinds.backup", of: "1.0.0-rc4",
+            """
+            holdfast recover --name test
+            holdfast diff kinds.yaml --set kinds
+            holdfast get --show-env | holdfast diff - --set kinds
+            holdfast queue list mail | grep welcome
+            holdfast undo web --min-healthy-time 0s
+            holdfast get web | grep 601
+            sed 's/restart: never/&, nice: 1/' kinds.yaml | holdfast apply - --set kinds --no-wait
+            for _ in $(seq 100); do holdfast get held | grep nice && break || sleep 0.2; done
+            holdfast get held | grep nice
+            holdfast ps | grep '^held .*held because'
+            """)
+    }
+
+    @Test(
+        "C42: What 'get' prints for the jobs of rc3 is accepted, although 'check' finds errors in it"
+    )
+    func hazardsOfRC3() throws {
+        try Self.restore(
+            "upgrade.backup", of: "1.0.0-rc3",
+            """
+            holdfast get --show-env bashism daemon hook ledger literal remote secret shared@ unclear >stored.yaml
+            holdfast check stored.yaml && exit 1
+            holdfast diff stored.yaml --set hazards
+            sed 's/ops/admins/' stored.yaml | holdfast apply - --set hazards 2>&1 | grep "cannot accept job 'literal'"
+            """)
+    }
+
     @Test("The data of rc1 is refused with advice, and stays as it is")
     func unsupportedRelease() throws {
         try Cluster.run(Self.options) { cluster in

@@ -1,6 +1,8 @@
 /// The version of this Holdfast release.
 package enum Version {
-    package static let text = "1.0.0-rc4"
+    package static let text = "1.0.0-rc5"
+    /// The earliest release that can share a cluster with this one.
+    package static let oldestPeer = "1.0.0-rc4"
 
     /// Returns whether `release` is the version `minimum` or a later one.
     ///

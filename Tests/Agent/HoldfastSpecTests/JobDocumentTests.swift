@@ -24,11 +24,13 @@ struct JobDocumentTests {
 
     @Test("A document uses the field names and formats of a jobs file, and includes defaults")
     func encoding() throws {
-        let data = try JSON.encode(JobDocument(JobSpec(command: ["/a", "1"], user: "1")))
+        let data = try JSON.encode(
+            JobDocument(JobSpec(command: ["/a", "1"], user: "1").withDefaults()))
         #expect(
             String(decoding: data, as: UTF8.self) == """
-                {"command":["/a","1"],"leftovers":"stop","logs":{"count":5,"size":"10M","to":"file"},\
-                "on_quorum_loss":"freeze","restart":{"delay":"1s","max_delay":"1m",\
+                {"command":["/a","1"],"freeze_limit":"30s","leftovers":"stop","literal":false,\
+                "logs":{"count":5,"size":"10M","to":"file"},"on_quorum_loss":"freeze",\
+                "outside_work":"refuse","restart":{"delay":"1s","max_delay":"1m",\
                 "policy":"always"},"start":"automatic","stop":{"grace":"10s","signal":"TERM"},\
                 "user":"1"}
                 """)

@@ -47,59 +47,6 @@ struct JobHazardTests {
         #expect(try Self.hazards(jobs) == expected)
     }
 
-    @Test(
-        "C42: A stored job becomes strict only with a change that restarts it",
-        arguments: [
-            ("", false), ("freeze_limit: never", false), ("outside_work: allow", false),
-            ("description: Billing", false), ("env: {A: b}", true), ("freeze_limit: 1m", true),
-        ])
-    func strictness(change: String, isStrict: Bool) throws {
-        let stored = try parseJob("command: [work]")
-        let submitted = try parseJob("command: [work]\n" + change)
-        let spec = submitted.admitted(over: stored)
-        #expect(spec.isStrict == isStrict && stored.isRunEquivalent(to: spec) != isStrict)
-        #expect((spec == stored) == ["", "freeze_limit: never"].contains(change))
-        #expect(submitted.admitted(over: spec) == spec && submitted.admitted(over: nil).isStrict)
-    }
-
-    @Test("A strict job restarts for a change of what its launch applies")
-    func restarts() throws {
-        let stored = try parseJob("command: [work]").admitted(over: nil)
-        for change in ["outside_work: allow", "freeze_limit: never"] {
-            let spec = try parseJob("command: [work]\n" + change).admitted(over: stored)
-            #expect(spec.isStrict && !stored.isRunEquivalent(to: spec))
-            #expect(try JobDocument(spec).spec().admitted(over: spec) == spec)
-        }
-    }
-
-    @Test(
-        "Only a new job that restarts by itself has a freeze limit by default",
-        arguments: [
-            ("", 30), ("restart: on-failure", 30), ("restart: on-host-loss", 30),
-            ("freeze_limit: 5s", 5), ("freeze_limit: never", nil), ("restart: never", nil),
-            ("schedule: {cron: '@daily'}", nil),
-        ] as [(String, Int?)])
-    func freezeLimit(fields: String, seconds: Int?) throws {
-        let spec = try parseJob("command: [work]\n" + fields)
-        #expect(spec.admitted(over: nil).effectiveFreezeLimit == seconds.map { .seconds($0) })
-        #expect(spec.effectiveFreezeLimit == spec.freezeLimit)
-    }
-
-    @Test("The flags survive in a list of success codes of any length, which keeps its members")
-    func storedFlags() throws {
-        for count in Array(1...10) + [256] {
-            for flags in 0..<32 {
-                var spec = JobSpec(command: ["work"])
-                spec.successCodes = (256 - count..<256).map { UInt8($0) }
-                (spec.isStrict, spec.allowsOutsideWork) = (flags & 1 != 0, flags & 2 != 0)
-                (spec.isLiteral, spec.needsListedAccount) = (flags & 8 != 0, flags & 16 != 0)
-                spec.freezesWithoutLimit = flags & 4 != 0
-                #expect(Set(spec.storedSuccessCodes) == Set(spec.successCodes))
-                #expect(try EncodedJobSpec(bytes: EncodedJobSpec(spec).bytes).spec == spec)
-            }
-        }
-    }
-
     @Test("An instance is like its sibling if they differ only where each has its name")
     func siblings() throws {
         let jobs = try Self.file(

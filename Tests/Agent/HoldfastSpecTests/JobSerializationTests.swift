@@ -161,7 +161,7 @@ private struct RandomJobGenerator {
             signal: Int32(self.next(31) + 1), grace: .milliseconds(self.next(1_000_000)))
         job.onQuorumLoss = QuorumLossAction.allCases[self.next(3)]
         if self.next(2) == 0 { job.freezeLimit = .milliseconds(self.next(1_000_000_000) + 1) }
-        if self.next(2) == 0 { job.orphanPolicy = .wait }
+        if self.next(2) == 0 { job.leftovers = .wait }
         if self.next(2) == 0 { job.number = self.number() }
         if self.next(3) == 0 { job.alertHooks.onFailure = ["/bin/sh", "-c", self.text()] }
         if self.next(3) == 0 { job.alertHooks.onRecovery = ["/" + self.text(), self.text()] }
@@ -171,7 +171,9 @@ private struct RandomJobGenerator {
         job.logs.fileBytes = UInt64(4_096 + self.next(1_000_000))
         job.logs.fileCount = UInt32(self.next(100) + 1)
         if self.next(4) > 0 { self.addSupervision(to: &job) }
-        job.setOrphanPolicy(job.orphanPolicy)
+        job.refusesOutsideWork = self.next(2) == 0
+        job.checks = job.applicableChecks.intersection(LaunchChecks(rawValue: UInt8(self.next(8))))
+        if job.runsOnce { job.restart.limit = nil }
         return job
     }
 

@@ -8,8 +8,11 @@ import Testing
 struct JobsFileParserTests {
     @Test("A job with only a command gets every default")
     func defaults() throws {
-        #expect(try parseJob("command: [sleep, 5]") == JobSpec(command: ["sleep", "5"]))
-        #expect(try parseJob("shell: a | b") == JobSpec(command: ["/bin/sh", "-c", "a | b"]))
+        var expected = JobSpec(command: ["sleep", "5"], freezeLimit: .seconds(30))
+        expected.refusesOutsideWork = true
+        #expect(try parseJob("command: [sleep, 5]") == expected)
+        expected.command = ["/bin/sh", "-c", "a | b"]
+        #expect(try parseJob("shell: a | b") == expected)
     }
 
     @Test("Every field is parsed into the job specification")
@@ -30,7 +33,7 @@ struct JobsFileParserTests {
             leftovers: wait
             logs: {to: file, size: 512K, count: 3}
             """)
-        let expected = JobSpec(
+        var expected = JobSpec(
             command: ["/opt/bill/worker", "--queue", ""],
             environment: [
                 EnvironmentVariable(name: "DEBUG", value: "true"),
@@ -48,20 +51,21 @@ struct JobsFileParserTests {
                 limit: .init(count: 10, within: .seconds(900))),
             stop: StopPolicy(signal: 2, grace: .milliseconds(500)), onQuorumLoss: .kill,
             freezeLimit: .seconds(3_600), logs: LogPolicy(fileBytes: 524_288, fileCount: 3),
-            orphanPolicy: .wait)
+            leftovers: .wait)
+        expected.refusesOutsideWork = true
         #expect(job == expected)
     }
 
     @Test("'leftovers' defaults to 'stop', or to 'wait' for a scheduled job")
     func orphanPolicyDefaults() throws {
         let plain = try parseJob("command: [a]")
-        #expect(plain.defaultOrphanPolicy == .stop)
+        #expect(plain.leftovers == .stop)
         #expect(try parseJob("command: [a]\nleftovers: stop") == plain)
         let scheduled = try parseJob("command: [a]\nschedule: {every: 5m}")
-        #expect(scheduled.defaultOrphanPolicy == .wait)
+        #expect(scheduled.leftovers == .wait)
         #expect(try parseJob("command: [a]\nschedule: {every: 5m}\nleftovers: wait") == scheduled)
         let strict = try parseJob("command: [a]\nschedule: {every: 5m}\nleftovers: stop")
-        #expect(strict.orphanPolicy == .stop)
+        #expect(strict.leftovers == .stop)
     }
 
     @Test("Setting only 'delay' or only 'max_delay' adjusts the other")

@@ -23,14 +23,14 @@ struct PlacementOrderTests {
             .map(\.text)
     }
 
-    @Test("G33: Only a job that is not strict goes to a host without cgroups")
+    @Test("G33: No job goes to a host without cgroups")
     func withoutCgroups() throws {
         let hosts = [Self.candidate("a", ["no-cgroups": "true"]), Self.candidate("b")]
-        let strict = JobSpec(command: ["work"]).admitted(over: nil).placement
-        #expect(try Self.order(hosts).sorted() == ["a", "b"])
-        #expect(try Self.order(hosts, strict) == ["b"])
-        #expect(PlacementOrder.obstacle(to: strict, among: hosts) == nil)
-        #expect(PlacementOrder.obstacle(to: strict, among: [hosts[0]])?.contains("cgroups") == true)
+        #expect(try Self.order(hosts) == ["b"])
+        #expect(PlacementOrder.obstacle(to: Placement(), among: hosts) == nil)
+        #expect(
+            PlacementOrder.obstacle(to: Placement(), among: [hosts[0]])?.contains("cgroups") == true
+        )
     }
 
     @Test("C6: The ranking does not depend on the order of the candidates")

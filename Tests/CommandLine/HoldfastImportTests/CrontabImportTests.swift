@@ -135,7 +135,7 @@ struct CrontabImportTests {
     func outsideWork() throws {
         let fixture = try ImportFixture(
             .crontab, ["tab": "@daily docker exec db dump\n@daily /opt/a\n@reboot ssh b work"])
-        #expect(fixture.jobs.map(\.spec.allowsOutsideWork) == [true, false])
+        #expect(fixture.jobs.map(\.spec.refusesOutsideWork) == [false, true])
         #expect(
             fixture.text.contains("outside_work: allow  # ")
                 && fixture.text.contains("commented out"))
@@ -151,7 +151,7 @@ struct CrontabImportTests {
     func unitIsNotStarted(line: String) throws {
         let fixture = try ImportFixture(
             .crontab, ["tab": "@daily \(line)\n@daily systemctl reload nginx"])
-        #expect(fixture.jobs.map(\.spec.allowsOutsideWork) == [false])
+        #expect(fixture.jobs.map(\.spec.refusesOutsideWork) == [true])
         #expect(
             fixture.text.contains("commented out") && fixture.text.contains("'holdfast restart"))
     }

@@ -122,8 +122,8 @@ def by_phase():
             script("pool", f"check-rpm {PACKAGE}/*.rpm", [*MACHINES, f"{HOW_TO}/install.md"], ("all packages",)),
             script("pool", f"check-tarballs {PACKAGE}/*.tar.gz", (), ("all packages",))],
         UPGRADE: [
-            *(script("pool", f'check-upgrade "$HOLDFAST_EARLIER_PACKAGE" {DEB} {engine}', MACHINES,
-                     variant=engine, weight=2) for engine in ("builtin", "postgresql")),
+            *(script("pool", f'check-upgrade "$HOLDFAST_EARLIER_PACKAGE" {DEB} {engine}',
+                     [*MACHINES, "Tests/Golden/releases/1.0.0-rc3"], variant=engine, weight=2) for engine in ("builtin", "postgresql")),
             script("quiet", f"check-package {DEB}", [*MACHINES, f"{HOW_TO}/configure-network.md"])],
         "release": [
             script("pool", f"check-release {PACKAGE}",

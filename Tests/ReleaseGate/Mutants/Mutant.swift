@@ -718,6 +718,12 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c41WorkIsNotRenamed
     /// Any change of its settings repeats a finished job.
     case c35SuccessOutlastsSettings
+    /// A change of its settings repeats a job that is held or was lost.
+    case c35UnknownOutcomeLasts
+    /// A stricter launch interrupts or repeats a job that must not run twice.
+    case c42StricterLaunchRepeatsNothing
+    /// A definition loses the fields of a later release when it is encoded.
+    case c42UnknownFieldsAreKept
     /// A tick is decided although a pause of the job was chosen before it.
     case c7PauseHolds
     /// A newly applied schedule fires ticks from before it was applied.

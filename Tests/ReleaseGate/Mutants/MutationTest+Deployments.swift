@@ -25,6 +25,7 @@ extension MutationTest {
             (.c41SuspensionIsKept, [.workIsNotRepeated]),
             (.c41WorkIsNotRenamed, [.workIsNotRepeated]),
             (.c35SuccessOutlastsSettings, [.workIsNotRepeated]),
+            (.c35UnknownOutcomeLasts, [.workIsNotRepeated]),
         ] as [(Mutant, Set<Violation.Rule>)]).map { Self.randomized(.sets, $0, violates: $1) }
 
     private static let simulatedDeployments: [MutationTest] =
@@ -321,6 +322,14 @@ extension MutationTest {
             let staged = Self.changed(
                 Self.changed(Self.deployed(), claim), by: 2, .stage(.delete, staging))
             return staged != nil && Self.changed(staged, by: 2, .promote(.init())) == nil
+        },
+        Self.unit(
+            .c42StricterLaunchRepeatsNothing, "a new default spares a migration", .workIsNotRepeated
+        ) {
+            let stored = JobSpec(command: ["migrate"], restart: RestartPolicy(condition: .never))
+            var stricter = stored
+            stricter.refusesOutsideWork = true
+            return !stored.isInterrupted(by: stricter)
         },
         Self.unit(.x2OpenMarkIsKept, "a staged job is no tombstone", .successIsTrue) {
             Self.staged()?.isEmpty == false

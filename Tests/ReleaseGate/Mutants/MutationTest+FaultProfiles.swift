@@ -33,6 +33,7 @@ extension MutationTest {
         Self.randomized(.releases, .p20AnswerNamesRecord, violates: [.linearizable]),
         Self.randomized(
             .releases, .p20UnreadableIsLearned, violates: [.listingIsComplete, .liveness]),
+        Self.randomized(.releases, .c42UnknownFieldsAreKept, violates: [.linearizable]),
         Self.randomized(.releases, .p20ProposedChangeIsUnknown, violates: [.linearizable]),
         Self.randomized(.releases, .p20TaskIsChecked, violates: [.linearizable, .queuePolicy]),
         Self.randomized(

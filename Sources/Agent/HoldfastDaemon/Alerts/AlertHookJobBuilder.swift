@@ -166,9 +166,10 @@ struct AlertHookJobBuilder {
             restart: RestartPolicy(
                 condition: .onFailure, delay: .seconds(10), maximumDelay: .seconds(600),
                 limit: .init(count: 20, within: .seconds(86_400))))
-        (job.role, job.plan.hasContainerVariables) = (spec.role, spec.container != nil)
-        job.needsListedAccount =
-            spec.needsListedAccount && job.user != nil && (spec.isStrict || spec.isClusterAlerts)
+        job.role = spec.role
+        job.plan.hasContainerVariables = spec.container != nil
+        job.needsListedAccount = spec.needsListedAccount && job.user != nil
+        job.leftovers = .wait
         if message.isTest { job.restart = RestartPolicy(condition: .never) }
         // An environment file may be the reason why the job failed to start.
         if hasAccount, cause != .environmentFile {

@@ -38,9 +38,8 @@ extension DeploymentService {
             let prunes =
                 plan?.prunes ?? deleted.contains { self.node.cache.keys[$0]?.record.canRun == true }
             if let failure = self.context.validationFailure(for: jobs, dropping: dropped)
-                ?? self.upgradeFailure(request, jobs, prunes: prunes)
+                ?? self.upgradeFailure(request, jobs)
                 ?? self.context.accountFailure(for: request.options.kind == .apply ? jobs : [])
-                ?? self.node.cache.objectionFailure(in: request)
                 ?? self.node.cache.admissionFailure(
                     for: request.options.kind == .apply ? jobs : [], areDeclared: true,
                     dropping: dropped)
@@ -80,18 +79,26 @@ extension DeploymentService {
     }
 
     /// Returns an error if a host with an earlier release could perform the deployment wrongly.
-    private func upgradeFailure(
-        _ request: DeploymentRequest, _ jobs: [(Key, JobSpec)], prunes: Bool
-    )
+    private func upgradeFailure(_ request: DeploymentRequest, _ jobs: [(Key, JobSpec)])
         -> APIFailure?
     {
         let cache = self.node.cache
-        guard prunes, request.options.kind == .apply,
-            jobs.contains(where: { cache.keys[$0.0]?.record.job == nil })
+        if let host = cache.host(earlierThan: Version.oldestPeer) {
+            return APIFailure(
+                status: 409, summary: Self.summary(ofRefused: request),
+                why:
+                    "\(host) has a version before \(Version.oldestPeer), which cannot share a cluster with this one",
+                next: "upgrade or remove that host; nothing was changed", exit: .badData)
+        }
+        guard cache.host(earlierThan: Version.text) != nil,
+            let (key, _) = jobs.first(where: {
+                cache.keys[$0]?.record.mayBeRepeatedByRC4(changingTo: $1) == true
+            })
         else { return nil }
         return self.context.upgradeFailure(
-            Self.summary(ofRefused: request), feature: "dropping a job for a new one",
-            until: "first remove the old job with 'holdfast delete'")
+            "cannot apply job '\(key)'",
+            feature: "changing the settings of a job that must not run twice",
+            until: "leave the job as 'holdfast get \(shell: key)' prints it")
     }
 
     /// Reports a job that no host can launch, if it replaces or follows one that exists (C36).
@@ -130,12 +137,12 @@ extension DeploymentService {
             else { continue }
             asked.append((key, spec, old))
         }
-        let stateful = cache.underPresentRules(
-            jobs.filter { $1.hasMovableState && cache.isNewOrChanged($0, $1) })
-        let sharing = cache.underPresentRules(
-            jobs.filter {
-                $1.user == nil && !$1.plan.environmentFiles.isEmpty && cache.isNewOrChanged($0, $1)
-            })
+        let stateful = jobs.filter {
+            $1.checks.contains(.stateDirectory) && cache.isNewOrChanged($0, $1)
+        }
+        let sharing = jobs.filter {
+            $1.user == nil && !$1.plan.environmentFiles.isEmpty && cache.isNewOrChanged($0, $1)
+        }
         guard !asked.isEmpty || !stateful.isEmpty || !sharing.isEmpty, let hosts else {
             return completion(nil)
         }

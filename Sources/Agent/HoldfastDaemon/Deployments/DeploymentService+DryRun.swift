@@ -136,12 +136,7 @@ extension DeploymentService {
         } else if record.job?.isTransient == true {
             job.notes.append("the file takes over this job from 'holdfast run'")
         }
-        if let old, old.effectiveFreezeLimit == nil, spec.freezeLimit == nil, spec.hasOwnProcess,
-            spec.onQuorumLoss == .freeze, !old.isStrict, let limit = spec.effectiveFreezeLimit
-        {
-            job.notes.append("'freeze_limit' now defaults to \(DurationFormat.format(limit))")
-        }
-        if let old, record.isComplete, spec.isOneTime, !old.hasSameWork(as: spec) {
+        if let old, record.mayHaveDoneWork, spec.isOneTime, !old.hasSameWork(as: spec) {
             job.notes.append("its work changes, so it runs again")
         }
         if case .command = spec.reload, old?.needsRunner == false, !isRestarted,

@@ -116,7 +116,7 @@ extension DeploymentService {
         }
     }
 
-    /// Passes on a request with the specifications to store, which depend on the stored ones (C42).
+    /// Passes on a request with the specifications to store, which depend on the other instances of a pool (G24).
     private func compareWithStoredJobs(
         _ request: DeploymentRequest, onFailure: @escaping (APIFailure) -> Void,
         _ body: @escaping (DeploymentRequest) -> Void
@@ -125,8 +125,10 @@ extension DeploymentService {
             var request = request
             var specs = self.node.cache.admitted(request.definitions).makeIterator()
             for (index, job) in request.jobs.enumerated() where job.target.spec != nil {
-                guard let (_, spec) = specs.next() else { break }
-                request.jobs[index].target = DeploymentTarget(spec, set: job.target.set)
+                guard let (key, spec) = specs.next() else { break }
+                let stored = self.node.cache.keys[key]?.record.job
+                request.jobs[index].target = DeploymentTarget(
+                    spec, set: job.target.set, over: stored)
             }
             body(request)
         }
@@ -168,7 +170,6 @@ extension DeploymentService {
                 .init(
                     key, DeploymentTarget(spec, set: job.set ?? defaultSet),
                     ifRevision: job.ifRevision))
-            jobs[index].objection = job.objection.map { ($0.why, $0.hint) }
         }
         let (pruned, defined) = (body.prune ?? [], Set(specs.map(\.0)))
         for (index, key) in try JobService.keys(pruned.map(\.key), in: "prune", field: ".key")

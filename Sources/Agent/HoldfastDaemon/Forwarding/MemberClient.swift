@@ -2,7 +2,6 @@ import HoldfastAPI
 import HoldfastControllers
 import HoldfastCore
 import HoldfastJSON
-import HoldfastSessions
 import HoldfastTransport
 import NIOCore
 
@@ -26,8 +25,6 @@ struct MemberClient {
 
     let loop: any EventLoop
     let connect: Connect
-    /// Returns the release of a host, if it is known.
-    let release: (HostName) -> String?
 
     /// Sends a request, and calls `completion` once, at the latest after `timeout`.
     func send<Response: Decodable>(
@@ -69,19 +66,12 @@ struct MemberClient {
         return exchange
     }
 
-    private func notSent(to host: HostName) -> Failure {
-        guard let release = self.release(host), !Version.isAtLeast(release, "1.0.0-rc4") else {
-            return .notSent(why: "\(host) is unreachable")
-        }
-        return .notSent(
-            why: "\(host) runs Holdfast \(release), and answers only once it is upgraded")
-    }
+    private func notSent(to host: HostName) -> Failure { .notSent(why: "\(host) is unreachable") }
 }
 
 extension MemberClient {
     init(_ node: APILoopNodeClient) {
         self.init(
-            loop: node.loop, connect: { node.streams.open(.api(of: $0), $1) },
-            release: { node.cache.sessions[$0]?.record.release })
+            loop: node.loop, connect: { node.streams.open(.api(of: $0), $1) })
     }
 }

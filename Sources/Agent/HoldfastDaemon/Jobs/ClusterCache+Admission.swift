@@ -4,79 +4,47 @@ import HoldfastCore
 import HoldfastRecords
 import HoldfastSpec
 
-/// Holds new and changed definitions to rules from which stored jobs are spared (C42).
+/// Checks new and changed definitions against the cluster (C42).
 ///
 /// The cache must be complete, because a job that it lacks counts as new.
 extension ClusterCache {
     /// The number of instances of a pool with which a new one is compared.
     private static let comparedSiblingCount = 8
-    /// The number of jobs that `holdfast status` names for each field.
-    private static let listedHazardCount = 100
 
     /// Returns the specifications to store for submitted definitions.
     ///
-    /// A further instance of a pool is as strict as the stored ones.
+    /// An operator who only adds an instance to a pool has not chosen its account (G24).
     func admitted(_ jobs: [(Key, JobSpec)]) -> [(Key, JobSpec)] {
         var siblings: [Key: [(Key, JobSpec)]] = [:]
-        return jobs.map { key, spec in
-            let stored = self.keys[key]?.record.job?.spec
-            guard stored == nil, let pool = key.template else {
-                return (key, spec.admitted(over: stored))
-            }
+        return jobs.map { key, submitted in
+            var spec = submitted.admitted
+            // An instance's name could itself be a command, if an operator chose it.
+            guard spec.needsListedAccount, self.keys[key]?.record.job == nil,
+                let pool = key.template,
+                UInt32(key.text.dropFirst(pool.text.count)) != nil
+            else { return (key, spec) }
             let others = siblings[pool] ?? self.storedInstances(of: pool)
             siblings[pool] = others
-            var admitted = spec.admitted(over: nil)
-            // An instance's name could itself be a command, if an operator chose it.
-            let isNumbered = UInt32(key.text.dropFirst(pool.text.count)) != nil
-            let model = others.first { otherKey, other in
-                (!other.isStrict || admitted.needsListedAccount)
-                    && spec.isInstance(key, like: other, otherKey)
-            }?.1
-            if model?.isStrict == false { admitted = spec.admitted(over: spec) }
-            if let model, isNumbered, model.user == spec.user, !model.needsListedAccount {
-                admitted.needsListedAccount = false
+            let model = others.first { submitted.isInstance(key, like: $1, $0) }?.1
+            if let model, model.user == spec.user {
+                spec.needsListedAccount = model.needsListedAccount
             }
-            return (key, admitted)
+            return (key, spec)
         }
     }
 
-    /// Returns some instances of a pool, and first those that are not strict.
     private func storedInstances(of pool: Key) -> [(Key, JobSpec)] {
         let instances = (self.index.pools[pool]?.all ?? []).compactMap { key -> (Key, JobSpec)? in
             guard let job = self.keys[key]?.record.job, !job.isTransient else { return nil }
             return (key, job.spec)
         }
-        return Array(
-            (instances.filter { !$1.isStrict } + instances.filter(\.1.isStrict)).prefix(
-                Self.comparedSiblingCount))
+        return Array(instances.prefix(Self.comparedSiblingCount))
     }
 
-    /// Returns whether an admitted definition is one to which the rules apply.
     func isNewOrChanged(_ key: Key, _ spec: JobSpec) -> Bool {
-        guard var stored = self.keys[key]?.record.job?.spec else {
-            return spec.isStrict || spec.isClusterAlerts
-        }
+        guard var stored = self.keys[key]?.record.job?.spec else { return true }
         stored.role = spec.role
         return stored != spec
-    }
-
-    /// Returns admitted definitions as the hosts must check them: strict if they are new or changed.
-    func underPresentRules(_ jobs: [(Key, JobSpec)]) -> [(Key, JobSpec)] {
-        jobs.map { key, spec in
-            (key, self.isNewOrChanged(key, spec) ? spec.admitted(over: nil) : spec)
-        }
-    }
-
-    /// Returns the error for the first new or changed job in whose source the client has found an error.
-    func objectionFailure(in request: DeploymentRequest) -> APIFailure? {
-        for job in request.jobs {
-            guard let (problem, remedy) = job.objection, let spec = job.target.spec,
-                self.isNewOrChanged(job.key, spec)
-            else { continue }
-            return APIFailure(
-                JobHazard(key: job.key, field: .command, problem: problem, remedy: remedy))
-        }
-        return nil
     }
 
     /// Returns the error for the first of the admitted `jobs` that breaks a rule.
@@ -162,10 +130,11 @@ extension ClusterCache {
         guard let job = self.keys[key]?.record.job, !job.isTransient, !job.isStoppedByUser,
             !job.spec.plan[.state].isEmpty
         else { return nil }
-        // The launches of a strict job that can move have found a network file system.
+        // A launch with that check has found a network file system.
+        guard !job.spec.checks.contains(.stateDirectory) else { return nil }
         let host =
             job.spec.hasMovableState
-            ? job.spec.isStrict ? nil : self.lastHost(of: key)
+            ? self.lastHost(of: key)
             : self.hosts.first { [$0.text] == job.spec.placement.requiredHosts }
         return host.map { (key, job.spec.plan[.state], $0.text) }
     }
@@ -174,7 +143,7 @@ extension ClusterCache {
     private func missingCgroups(for jobs: [(Key, JobSpec)]) -> JobHazard? {
         let hosts = self.servers { session, _ in session.isOpen }
         guard self.isComplete, hosts.contains(where: \.lacksCgroups) else { return nil }
-        for (key, spec) in jobs where !spec.isClusterAlerts {
+        for (key, spec) in jobs {
             guard let why = PlacementOrder.cgroupObstacle(to: spec.placement, among: hosts) else {
                 continue
             }
@@ -186,41 +155,6 @@ extension ClusterCache {
             )
         }
         return nil
-    }
-
-    /// Returns the warnings about the stored jobs whose next change would be refused.
-    ///
-    /// It takes time linear in the number of jobs, so it must not run on an event loop.
-    static func warnings(aboutSpared records: [(Key, KeyRecord)]) -> [String] {
-        let jobs = records.compactMap { key, record -> (Key, JobSpec)? in
-            guard let job = record.job, !job.isTransient, !record.isTemplateKey,
-                !ReservedKeyPrefixes.isReserved(key.text)
-            else { return nil }
-            return (key, job.spec)
-        }
-        let spared = jobs.filter { !$1.isStrict }
-        let reasons =
-            JobHazard.find(in: spared, beside: jobs).map { ("'\($0.field.rawValue)'", $0.key) }
-            + spared.filter { $1.role == .operator && $1.user != nil }.map {
-                (
-                    "'user', if an operator makes it and 'access.operator_users' lacks that account",
-                    $0.0
-                )
-            }
-            + spared.filter { $1.user == nil && !$1.plan.environmentFiles.isEmpty }.map {
-                ("'env_file' without 'user', unless the default account may read it", $0.0)
-            }
-            + spared.filter(\.1.hasMovableState).map {
-                ("'state_directory', unless it is on a network file system", $0.0)
-            }
-        return Dictionary(grouping: reasons, by: \.0).map { reason, jobs in
-            let keys = Set(jobs.map(\.1))
-            let names = keys.sorted().prefix(Self.listedHazardCount).map(\.text)
-            let more = keys.count > names.count ? " and \(keys.count - names.count) more" : ""
-            return "the next change of these jobs will be refused because of \(reason): "
-                + names.joined(separator: ", ") + more
-                + ". The changelog and 'holdfast check FILE' say what to write"
-        }.sorted()
     }
 }
 

@@ -24,9 +24,11 @@ extension JobService {
         router.handle(.stopJob) {
             let (key, wait, reply) = ($0[.key], $0[.wait], self.reply(to: $0))
             guard let token = $0[.stoppedRun] else {
-                let change = $0[.inWindow] ? try self.context.opening(.stop) : .stop
+                let isWindow = $0[.inWindow]
                 return $0.cancelOnDisconnect(
-                    self.stop(key, change, wait: wait, auditor: $0.auditor, reply))
+                    self.stop(
+                        key, isWindow ? .window(.stop) : .stop, wait: wait, auditor: $0.auditor,
+                        reply))
             }
             $0.cancelOnDisconnect(self.stop(run: token, of: key, wait: wait, $0.auditor, reply))
         }

@@ -459,7 +459,7 @@ final class JobService {
         _ completion: @escaping ReplyHandler<KeyDocument>
     ) -> Cancellation {
         let completion = CancellableReply(completion)
-        self.context.request(change, of: key) { response in
+        self.node.request(.change(key, change)) { response in
             auditor.record(verb, of: key, response)
             let record = response.isSatisfied ? response.currentRecord : nil
             func finish() {

@@ -269,9 +269,6 @@ struct KeyDocumentBuilder {
         if document.token == record.token, redaction.mayReadLog(of: record.token, record.job) {
             document.statusText = record.statusText.map(TerminalSanitizer.sanitize)
         }
-        if document.job != nil, let spec = record.job?.spec, !spec.isStrict, !spec.isClusterAlerts {
-            document.hasEarlierDefaults = true
-        }
         if let last = record.lastOutcome, last.token == document.last?.token,
             redaction.mayReadLog(of: last.token, record.job)
         {

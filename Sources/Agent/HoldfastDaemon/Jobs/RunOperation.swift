@@ -48,7 +48,7 @@ struct RunOperation {
                     ? self.fail(Self.declaredJobError(self.key, nil)) : self.startTemplateKey()
             }
             guard !isAttached, let record, record.shouldRun,
-                record.holder != nil || record.job?.spec == job.admitted(over: record.job?.spec)
+                record.holder != nil || record.job?.spec == job
             else { return self.declare(job, over: record?.job) }
             self.awaitRun(of: job, record, isOwn: false)
         }
@@ -56,7 +56,7 @@ struct RunOperation {
 
     /// Validates a job, and proposes it.
     private func declare(_ requested: JobSpec, over stored: JobDefinition?) {
-        let job = requested.admitted(over: stored?.spec)
+        let job = requested.admitted
         let jobs = [(self.key, job)]
         // A declared job wins, and the same definition is no new one.
         if stored?.isTransient != false, stored?.spec != job,

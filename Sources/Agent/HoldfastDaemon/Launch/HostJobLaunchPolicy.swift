@@ -124,11 +124,7 @@ package struct HostJobLaunchPolicy: Sendable {
                     why: "user '\(account.name)' is not in group ID \(account.groupID)",
                     remedy: "choose another 'group'")
             }
-            // An alert is never strict, and has the flag only if its job is held to the rule.
-            let isAlert = spec.environment.contains { $0.name == AlertJobRules.textVariable }
-            if spec.needsListedAccount, spec.isStrict || isAlert,
-                try !Self.contains(account, in: self.operatorUsers)
-            {
+            if spec.needsListedAccount, try !Self.contains(account, in: self.operatorUsers) {
                 return OperatorRefusal(unlisted: account.name)
             }
         }

@@ -25,7 +25,7 @@ extension JobSpec {
         }
         var options = ["--account=\(account.name)", "--home=\(account.home)"]
         options += container.volumes.map { "--volume=\($0.text)" }
-        if self.isStrict {
+        if self.checks.contains(.volumes) {
             let settled = container.volumes.map(\.destination) + container.disposable
             options += ["--check-volumes"] + settled.map { "--settled-volume=\($0)" }
         }

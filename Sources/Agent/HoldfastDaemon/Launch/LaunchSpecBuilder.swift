@@ -187,8 +187,8 @@ package final class LaunchSpecBuilder {
                 directory: spec.directory ?? "/", userID: account.userID,
                 groupID: account.groupID, supplementaryGroups: account.groups,
                 stopSignal: spec.stop.signal, stopGrace: spec.stop.grace,
-                onDeadline: Self.action(spec.onQuorumLoss), freezeLimit: spec.effectiveFreezeLimit,
-                waitsForOrphans: spec.effectiveOrphanPolicy == .wait)
+                onDeadline: Self.action(spec.onQuorumLoss), freezeLimit: spec.freezeLimit,
+                waitsForOrphans: spec.leftovers == .wait)
             for (attribute, value) in spec.attributes {
                 order.attributes[attribute.number] = value
             }

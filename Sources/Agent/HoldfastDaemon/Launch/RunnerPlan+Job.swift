@@ -47,7 +47,7 @@ extension RunnerPlan {
         }
         self.proxyUserID = geteuid()
         self.hasProxyHeader = spec.port?.hasProxyHeader == true
-        self.isService = !spec.runsToEnd || spec.mustStayInForeground
+        self.isService = !spec.runsToEnd
         self.mayFinish = spec.restart.condition != .always
         self.isDaemon = spec.isDaemon
         if case .command = spec.reload { self.hasReloadCommand = true }
@@ -55,8 +55,8 @@ extension RunnerPlan {
         self.stopGrace = spec.stop.grace
         self.successCodes = spec.successCodes
         self.startsInStateDirectory = spec.directory == nil
-        self.needsNetworkState = spec.isStrict && spec.hasMovableState
-        self.refusesUnclearVariables = spec.isStrict && !spec.plan.environmentFiles.isEmpty
+        self.needsNetworkState = spec.checks.contains(.stateDirectory)
+        self.refusesUnclearVariables = spec.checks.contains(.environmentFile)
         self.userName = account.name
         self.userRuntimeDirectory = Self.path(in: "XDG_RUNTIME_DIR") ?? ""
         self.userStateDirectory =

@@ -101,8 +101,6 @@ final class PrerequisiteService {
         self.context.refreshAll { _ in
             let keys = self.node.cache.keys
             self.start(round) {
-                ClusterCache.warnings(aboutSpared: keys.map { ($0.key, $0.value.record) })
-            } jobs: {
                 keys.compactMap { key, cached in
                     guard let job = cached.record.job, !job.isStoppedByUser,
                         cached.record.idleReason != .finished,
@@ -130,8 +128,7 @@ final class PrerequisiteService {
     }
 
     private func start(
-        _ round: Round, warnings: @escaping @Sendable () -> [String] = { [] },
-        jobs: @escaping @Sendable () -> [(Key, JobSpec)]
+        _ round: Round, jobs: @escaping @Sendable () -> [(Key, JobSpec)]
     ) {
         let (cache, now) = (self.node.cache, NodeDriver.now())
         let hosts = cache.candidates(at: now).filter {
@@ -139,9 +136,7 @@ final class PrerequisiteService {
         }
         round.survey.uncheckedHosts = Set(hosts.map(\.host))
         self.node.blocking.run(in: .prerequisiteSurveys, timeout: nil) {
-            var survey = PrerequisiteSurvey(jobs(), hosts: hosts)
-            survey.warningsAboutSparedJobs = warnings()
-            return survey
+            PrerequisiteSurvey(jobs(), hosts: hosts)
         } then: { survey in
             round.survey = survey ?? round.survey
             round.lastAnswer = .now()

@@ -31,8 +31,6 @@ struct PrerequisiteSurvey: Sendable {
     private(set) var questions: [HostName: [Prerequisite]] = [:]
     var problems: [HostName: [Prerequisite: Problem]] = [:]
     var uncheckedHosts: Set<HostName> = []
-    /// The stored jobs whose next change would be refused, in a survey of the cluster's own jobs.
-    var warningsAboutSparedJobs: [String] = []
     private let hosts: [PlacementOrder.Candidate]
     private var keys: [Key] = []
     /// The jobs that need each prerequisite, as ascending indices of `keys`.
@@ -59,7 +57,6 @@ struct PrerequisiteSurvey: Sendable {
                     for: job.placement.addresses, of: key, on: matching)
             }
             placement.addresses = job.placement.addresses
-            placement.needsCgroups = job.placement.needsCgroups
             let index = indices[placement] ?? needs.count
             if index == needs.count {
                 indices[placement] = index

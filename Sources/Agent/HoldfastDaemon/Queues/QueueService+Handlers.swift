@@ -49,15 +49,15 @@ extension QueueService {
             let queue = request[.queue]
             let pause = try request.pause(of: queue, at: self.now)
             let reply = request.audited(request.pauseAction, key: queue)
-            try self.context.request(
+            self.context.request(
                 pause, as: .pauseQueue(pause), of: queue, for: request,
                 self.responder(to: "pause", queue, reply))
         }
         router.handle(.resumeQueue) { request in
             let (queue, isWindow) = (request[.queue], request[.inWindow])
             let reply = request.audited(isWindow ? "resume '*'" : "resume", key: queue)
-            self.context.request(
-                isWindow ? .window(.resume) : .pauseQueue(nil), of: queue,
+            self.node.request(
+                .change(queue, isWindow ? .window(.resume) : .pauseQueue(nil)),
                 self.responder(to: "resume", queue, reply))
         }
         router.handle(.getTask) { request in

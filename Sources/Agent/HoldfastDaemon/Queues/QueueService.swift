@@ -182,7 +182,7 @@ final class QueueService {
             let newQueueFailure =
                 request.create == true
                 ? Self.commandFailure(
-                    of: task, in: JobSpec(command: []).admitted(over: nil), queue) : nil
+                    of: task, in: Self.newQueue(role: role), queue) : nil
             let creates =
                 request.create == true && request.arguments == nil && newQueueFailure == nil
             // The dependencies are read first, so that a refused request creates no queue.
@@ -226,8 +226,6 @@ final class QueueService {
         -> APIFailure?
     {
         let job = task.job(in: spec)
-        // C42: a queue that rc3 has stored takes the same tasks as before.
-        guard job.isStrict else { return nil }
         let handoff =
             job.refusesOutsideWork ? DaemonDelegatingCommand.find(inJob: job.command) : nil
         let finding = spec.isLiteral ? nil : ShellScriptProblem(in: job.command, isSet: job.maySet)
@@ -242,16 +240,23 @@ final class QueueService {
 
     /// Returns an error if a running task cannot store its successor.
     private func obstacle(toQueueing task: QueuedTask, _ name: QueuedTaskID) -> APIFailure? {
-        guard task.successor != nil else { return nil }
-        let summary = "cannot add the task '\(name.id)' again"
-        let wait = "run 'holdfast queue wait \(shell: name.queue) \(shell: name.id)' first"
-        guard task.sizeWithoutAttempts <= QueuedTask.byteLimit else {
-            return APIFailure(
-                status: 409, summary: summary,
-                why: "it is running, and both tasks together exceed \(QueuedTask.byteLimit) bytes",
-                next: wait + "; nothing was added", exit: .temporary)
+        guard task.successor != nil, task.sizeWithoutAttempts > QueuedTask.byteLimit else {
+            return nil
         }
-        return self.context.upgradeFailure(summary, feature: "--again during a run", until: wait)
+        return APIFailure(
+            status: 409, summary: "cannot add the task '\(name.id)' again",
+            why: "it is running, and both tasks together exceed \(QueuedTask.byteLimit) bytes",
+            next:
+                "run 'holdfast queue wait \(shell: name.queue) \(shell: name.id)' first; nothing was added",
+            exit: .temporary)
+    }
+
+    /// Returns the definition of a queue that `queue add --create` makes.
+    private static func newQueue(role: JobRole) -> JobSpec {
+        var spec = JobSpec(command: QueuePolicy.placeholderCommand)
+        spec.queue = QueuePolicy()
+        spec.role = role
+        return spec.withDefaults()
     }
 
     private func result(ofAdding name: QueuedTaskID, _ response: NodeResponse, isNewQueue: Bool)
@@ -318,10 +323,7 @@ final class QueueService {
                         + "'holdfast queue delete'"))
         }
         guard let role else { return onFailure(self.unknownQueue(queue, isAdding: true)) }
-        var spec = JobSpec(command: QueuePolicy.placeholderCommand)
-        (spec.queue, spec.role) = (QueuePolicy(), role)
-        spec.setOrphanPolicy(nil)
-        spec = spec.admitted(over: nil)
+        let spec = Self.newQueue(role: role)
         if let failure = self.context.validationFailure(for: [(queue, spec)])
             ?? self.node.cache.admissionFailure(for: [(queue, spec)])
         {

@@ -18,7 +18,7 @@ enum OpaquePeerMessage: Equatable {
     case hostProblems([HostProblem])
     case space(SpaceMessage)
 
-    /// The numbers 1, 7 and 8 must stay unused, because hosts of 1.0.0-rc3 send them.
+    /// The numbers 1, 7 and 8 must stay unused, because earlier releases have sent them.
     private enum Kind: UInt8 {
         case sequence = 2
         case audit, port, deadlockProbe, clearLockQueue

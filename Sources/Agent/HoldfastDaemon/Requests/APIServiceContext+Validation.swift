@@ -73,10 +73,11 @@ extension APIServiceContext {
     func upgradeFailure(_ summary: String, feature: String, until alternative: String? = nil)
         -> APIFailure?
     {
-        self.node.cache.host(earlierThan: "1.0.0-rc4").map { host in
+        self.node.cache.host(earlierThan: Version.text).map { host in
             APIFailure(
                 status: 409, summary: summary,
-                why: "\(feature) needs Holdfast 1.0.0-rc4, and \(host) has an earlier version",
+                why:
+                    "\(feature) needs Holdfast \(Version.text), and \(host) has an earlier version",
                 next: "upgrade or remove that host" + (alternative.map { ", or \($0)" } ?? "")
                     + "; nothing was changed", exit: .badData)
         }

@@ -24,7 +24,7 @@ extension ScheduleService {
             let pause = try request.pause(of: key, at: now)
             let change = RequestedScheduleChange.pause(
                 for: request[.pauseDuration], note: pause.note)
-            try self.context.request(
+            self.context.request(
                 pause, as: .schedule(change), of: key, for: request,
                 self.responder(to: change, of: key, request.audited(request.pauseAction, key: key)))
         }
@@ -33,8 +33,8 @@ extension ScheduleService {
                 return self.change(request, .resume, auditedAs: "resume")
             }
             let key = request[.key]
-            self.context.request(
-                .window(.resume), of: key,
+            self.node.request(
+                .change(key, .window(.resume)),
                 self.responder(to: .resume, of: key, request.audited("resume '*'", key: key)))
         }
         router.handle(.acknowledgeTick) {

@@ -50,11 +50,6 @@ extension ScheduleService {
             self.change(key, .runNow(at: now, run), reply)
         }
         guard time != nil || !arguments.isEmpty else { return submit(nil) }
-        if let failure = self.context.upgradeFailure(
-            "cannot run '\(key)'", feature: "a run with --at or with arguments")
-        {
-            return reply(.failure(failure))
-        }
         self.describe(
             key, "run",
             { (result: Result<ManualRun, APIFailure>) in

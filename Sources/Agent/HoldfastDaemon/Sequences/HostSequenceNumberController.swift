@@ -218,8 +218,10 @@ final class HostSequenceNumberController {
                 EnvironmentVariable(name: JobSpec.renumberVariable, value: "\(old)"),
             ], directory: spec.directory, user: spec.user, group: spec.group,
             placement: Placement(require: [Label(name: "host", value: host.text)]),
-            restart: RestartPolicy(condition: .onFailure), attributes: spec.attributes)
-        (job.role, job.plan.hasContainerVariables) = (spec.role, spec.container != nil)
+            restart: RestartPolicy(condition: .onFailure), leftovers: .wait,
+            attributes: spec.attributes)
+        job.role = spec.role
+        job.plan.hasContainerVariables = spec.container != nil
         job.plan.environmentFiles = spec.plan.environmentFiles
         job.plan.directories = spec.plan.directories.filter { $0.kind != .runtime }
         return job

@@ -31,7 +31,6 @@ extension ClusterService {
                 request.withRedactionPolicy { redaction in
                     prerequisites.checkDefinedJobs { survey in
                         request.charged { status.prerequisites = survey.report(for: redaction) }
-                        status.add(FindingDocument.warnings(.jobs, survey.warningsAboutSparedJobs))
                         request.reply(.success(status))
                     }
                 }
@@ -47,7 +46,6 @@ extension ClusterService {
                 try JobService.jobs(in: $0)
             } then: { jobs in
                 self.context.refreshAll { _ in
-                    let jobs = self.node.cache.underPresentRules(self.node.cache.admitted(jobs))
                     prerequisites.check(jobs, within: request[.wait] ?? .seconds(30)) { survey in
                         request.reply(.success(survey.report(for: nil)))
                     }

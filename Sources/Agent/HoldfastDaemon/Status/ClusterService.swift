@@ -151,6 +151,7 @@ final class ClusterService {
         diagnosis.crashes = self.hostInfo.crashHistory?.recentReasons(at: WallClock.read()) ?? []
         diagnosis.uptime = .now - self.startedAt
         diagnosis.wrongClock = self.node.cache.health.wrongClock
+        diagnosis.outdatedHost = self.node.cache.host(earlierThan: Version.oldestPeer)
         diagnosis.advice = self.hostInfo.advice
         diagnosis.sequenceFailure = self.hostInfo.sequences?.storageFailure.withLock { $0 }
         return diagnosis
@@ -486,7 +487,7 @@ final class ClusterService {
         if self.node.cache.sessions[host]?.record.candidate(host).lacksCgroups == true {
             warn(
                 .jobs,
-                "this host takes no new or changed jobs without cgroups, unless its configuration "
+                "this host starts no jobs without cgroups, unless its configuration "
                     + "has 'allow: {without_cgroups: [jobs]}'")
         }
         return warnings

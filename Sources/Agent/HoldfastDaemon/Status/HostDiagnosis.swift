@@ -109,6 +109,8 @@ package struct HostDiagnosis {
     package var wrongClock: String?
     /// The jobs of the alerts whose commands keep failing.
     package var undeliveredAlerts: [Key] = []
+    /// A member whose release precedes `Version.oldestPeer`.
+    package var outdatedHost: HostName?
 
     package init(host: HostName, status: NodeStatus) {
         self.host = host
@@ -192,6 +194,7 @@ package struct HostDiagnosis {
         case .jobKeepsLosingHost: self.repeatedlyLostJob
         case .scheduleBlocked: self.blockedSchedule
         case .alertUndelivered: self.undeliveredAlert
+        case .hostOutdated: self.outdatedMember
         default: nil
         }
     }
@@ -577,6 +580,14 @@ package struct HostDiagnosis {
                 + "the clock was set back",
             "if the clock is correct now, run 'holdfast resume \(shell: key)'. "
                 + "Ticks that ran early then run again. 'holdfast ps --failed' lists all affected jobs."
+        )
+    }
+
+    private var outdatedMember: Description? {
+        guard let host = self.outdatedHost else { return nil }
+        return (
+            "\(host) has a version before \(Version.oldestPeer), so deployments are refused",
+            "upgrade that host, or run 'holdfast remove \(shell: host)'."
         )
     }
 

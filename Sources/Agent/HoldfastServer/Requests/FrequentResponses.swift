@@ -71,7 +71,7 @@ struct PlainKeyDocument: JSONFieldWritable {
             key.statusText == nil, key.waitingFor == nil, key.blockedBy == nil,
             key.inProgress == nil,
             key.untriedHosts == nil, key.move == nil, key.tasks == nil, key.warning == nil,
-            key.lock == nil, key.withheld == nil, key.hasEarlierDefaults == nil, key.work == nil,
+            key.lock == nil, key.withheld == nil, key.work == nil,
             key.stoppedBy == nil, key.pausedBy == nil,
         ]
         return areAbsent.contains(false)

@@ -49,6 +49,7 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
     case freezeLimit = "freeze_limit"
     case leftovers
     case outsideWork = "outside_work"
+    case unchecked
     case literal
     case logs
     case onFailure = "on_failure"
@@ -101,6 +102,7 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
         case .freezeLimit: .freezeLimit
         case .leftovers: .leftovers
         case .outsideWork: .outsideWork
+        case .unchecked: .unchecked
         case .literal: .literal
         case .logs: .logs
         case .onFailure: .alertHook(self, \.onFailure)

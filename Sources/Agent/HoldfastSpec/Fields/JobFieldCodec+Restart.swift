@@ -92,8 +92,7 @@ extension JobFieldCodec {
     // MARK: Writing
 
     private static func writeRestart(_ spec: JobSpec, includeDefaults: Bool) -> YAMLNode? {
-        var restart = spec.restart
-        restart.limit = spec.restartLimit
+        let restart = spec.restart
         var defaults = RestartPolicy()
         let moveAfter =
             restart.moveAfter == defaults.moveAfter

@@ -66,57 +66,79 @@ extension JobFieldCodec {
 
     /// The codec for `freeze_limit`, whose value is a duration or `never`.
     ///
-    /// The default depends on the release that has stored the job, and is never written.
+    /// The defaults of this field and the next three depend on the kind of job, so `JobParser`
+    /// applies them after all other fields.
     static var freezeLimit: Self {
         Self(
             read: { node, job, diagnostics in
-                guard let text = diagnostics.parseString(node, of: "freeze_limit") else { return }
-                guard text.value != "never" else { return job.spec.freezesWithoutLimit = true }
+                guard let text = diagnostics.parseString(node, of: "freeze_limit"),
+                    text.value != "never"
+                else { return }
                 job.spec.freezeLimit = diagnostics.parseDuration(
                     text, of: "freeze_limit", in: .milliseconds(1)...Limits.jobDuration)
             },
-            write: { spec, _ in
-                spec.freezeLimit.map { .plain(DurationFormat.format($0)) }
-                    ?? (spec.freezesWithoutLimit ? .plain("never") : nil)
+            write: { spec, includeDefaults in
+                guard includeDefaults || spec.freezeLimit != spec.defaultFreezeLimit else {
+                    return nil
+                }
+                return .plain(spec.freezeLimit.map(DurationFormat.format) ?? "never")
             })
     }
 
-    /// The codec for `leftovers`.
-    ///
-    /// The default depends on the kind of job, so `JobParser` applies it after all other fields.
     static var leftovers: Self {
         Self(
             read: { node, job, diagnostics in
-                job.spec.orphanPolicy = diagnostics.parseChoice(
-                    node, of: "leftovers",
-                    among: OrphanProcessPolicy.allCases.map { ($0.keyword, $0) })
+                let words = OrphanProcessPolicy.allCases.map { ($0.keyword, $0) }
+                job.spec.leftovers =
+                    diagnostics.parseChoice(node, of: "leftovers", among: words) ?? .stop
             },
             write: { spec, includeDefaults in
-                let policy = spec.effectiveOrphanPolicy
-                guard includeDefaults || policy != spec.defaultOrphanPolicy else { return nil }
-                return .plain(policy.keyword)
+                guard includeDefaults || spec.leftovers != spec.defaultLeftovers else { return nil }
+                return .plain(spec.leftovers.keyword)
             })
     }
 
-    /// The codec for `outside_work`, whose default is never written, because rc3 rejects the field.
     static var outsideWork: Self {
         Self(
             read: { node, job, diagnostics in
-                job.spec.allowsOutsideWork =
-                    diagnostics.parseChoice(
-                        node, of: "outside_work", among: [("refuse", false), ("allow", true)])
-                    ?? false
+                let words = [("refuse", true), ("allow", false)]
+                job.spec.refusesOutsideWork =
+                    diagnostics.parseChoice(node, of: "outside_work", among: words) ?? true
             },
-            write: { spec, _ in spec.allowsOutsideWork ? .plain("allow") : nil })
+            write: { spec, includeDefaults in
+                guard includeDefaults || !spec.refusesOutsideWork else { return nil }
+                return .plain(spec.refusesOutsideWork ? "refuse" : "allow")
+            })
     }
 
-    /// The codec for `literal`, whose default is never written, because rc3 rejects the field.
+    static var unchecked: Self {
+        let words: [(String, LaunchChecks)] = [
+            ("state_directory", .stateDirectory), ("env_file", .environmentFile),
+            ("volumes", .volumes),
+        ]
+        return Self(
+            read: { node, job, diagnostics in
+                guard !node.isNone else { return }
+                for word in diagnostics.parseList(node, of: "unchecked", atMost: 64) {
+                    job.unchecked.formUnion(
+                        diagnostics.parseChoice(word, of: "unchecked", among: words) ?? [])
+                }
+            },
+            write: { spec, _ in
+                let lifted = spec.liftedChecks
+                return lifted.isEmpty
+                    ? nil : .list(words.filter { lifted.contains($1) }.map { .plain($0.0) })
+            })
+    }
+
     static var literal: Self {
         Self(
             read: { node, job, diagnostics in
                 job.spec.isLiteral = diagnostics.parseBool(node, of: "literal") ?? false
             },
-            write: { spec, _ in spec.isLiteral ? .plain("true") : nil })
+            write: { spec, includeDefaults in
+                includeDefaults || spec.isLiteral ? .plain("\(spec.isLiteral)") : nil
+            })
     }
 
     /// The job fields that are not allowed in a stored template.

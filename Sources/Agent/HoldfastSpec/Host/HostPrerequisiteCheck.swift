@@ -20,7 +20,7 @@ package enum HostPrerequisiteCheck {
         var problems: [Prerequisite: String?] = [:]
         for job in file.jobs {
             diagnostics.file = job.file
-            for use in job.spec.admitted(over: nil).prerequisites {
+            for use in job.spec.prerequisites {
                 let problem =
                     problems[use.prerequisite]
                     ?? Self.problem(with: use.prerequisite, location: " on this host")
@@ -67,7 +67,7 @@ package enum HostPrerequisiteCheck {
             .filter { access($0, R_OK) != 0 && errno == EACCES }.sorted()
     }
 
-    /// Returns why a strict job would not start with an `env_file` that this process can read.
+    /// Returns why a job would not start with an `env_file` that this process can read.
     private static func problem(inEnvironmentFile path: String) -> String? {
         let limit = EnvironmentFileContents.byteLimit
         let bytes = try? FileDescriptor.withFile(path, .readOnly, .nonBlocking) {

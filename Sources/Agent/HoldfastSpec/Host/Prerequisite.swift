@@ -54,7 +54,7 @@ extension JobSpec {
             let isChecked = ["PATH", "SHELL"].contains(variable.name)
             add(.variable("\(variable.name)=\(isChecked ? variable.value : "")"), .env)
         }
-        if self.isStrict, self.hasMovableState {
+        if self.checks.contains(.stateDirectory) {
             for name in plan[.state] { add(.networkState(name), .stateDirectory) }
         }
         if plan.limits.memoryBytes != nil { add(.controller("memory"), .limits) }
@@ -82,7 +82,7 @@ extension JobSpec {
             add(.file(file.path), .envFile)
         }
         for file in plan.environmentFiles
-        where (self.isStrict || self.isClusterAlerts) && self.user == nil {
+        where (self.checks.contains(.environmentFile) || self.isClusterAlerts) && self.user == nil {
             add(.sharedFile(file.path), .envFile)
         }
         for volume in self.container?.volumes ?? [] where !self.isInManagedDirectory(volume.source)

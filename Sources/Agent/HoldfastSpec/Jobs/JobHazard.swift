@@ -4,7 +4,7 @@ package import HoldfastShell
 
 /// A setting with which a job would run twice, lose data or not do what it says, so that no new definition may have it (C42).
 ///
-/// The parser accepts it, because a job that an earlier release has stored must stay valid.
+/// The parser accepts it, because it also reads the definitions of stored jobs.
 package struct JobHazard: Hashable, Sendable {
     package var key: Key
     package var field: JobField
@@ -42,7 +42,7 @@ package struct JobHazard: Hashable, Sendable {
 
     /// Returns the hazard of a command or hook that visibly hands work to a daemon or another machine.
     package static func outsideWork(of key: Key, _ spec: JobSpec) -> JobHazard? {
-        guard !spec.allowsOutsideWork, let (field, handoff) = Self.handoffs(of: spec).first else {
+        guard spec.refusesOutsideWork, let (field, handoff) = Self.handoffs(of: spec).first else {
             return nil
         }
         return Self(key: key, field: field, problem: handoff.problem, remedy: handoff.remedy)

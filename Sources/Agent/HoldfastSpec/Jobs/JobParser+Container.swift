@@ -22,7 +22,7 @@ extension JobParser {
         for (field, isSet, advice) in conflicts where isSet {
             report(field, "a job with 'container' cannot have '\(field.rawValue)': \(advice)")
         }
-        if self.spec.orphanPolicy == .wait, self.spec.schedule == nil, self.spec.queue == nil {
+        if self.spec.leftovers == .wait, self.spec.schedule == nil, self.spec.queue == nil {
             report(
                 .leftovers,
                 "a job with 'container' cannot have 'leftovers: wait': a container ends with its "

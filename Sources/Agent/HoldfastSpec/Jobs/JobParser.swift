@@ -7,6 +7,8 @@ struct JobParser {
     /// The position of the value of `command` or `shell`, or `nil` if the job has neither.
     var commandPosition: SourcePosition?
     var schedule: ParsedSchedule?
+    /// The checks that `unchecked` names, including those that do not apply.
+    var unchecked: LaunchChecks = []
     /// Whether `restart` sets more than `move_after`.
     var hasRestartPolicy = false
     /// Whether `restart` sets `policy`.
@@ -168,7 +170,8 @@ struct JobParser {
         if spec.schedule == nil || spec.dependencies.isEmpty {
             spec.placement.companion = .automatic
         }
-        spec.setOrphanPolicy(self.spec.orphanPolicy)
+        if spec.runsOnce { spec.restart.limit = nil }
+        spec = self.fillingInDefaults(of: spec)
         // A proposer applies the same check (P1). It also covers fields that have no individual
         // limit.
         guard spec.isStorable else {
@@ -178,6 +181,18 @@ struct JobParser {
                     + "\(Limits.jobBytes / 1024) KiB")
             return nil
         }
+        return spec
+    }
+
+    /// Returns the job with the default of each field that the definition does not name.
+    private func fillingInDefaults(of named: JobSpec) -> JobSpec {
+        var spec = named.withDefaults()
+        if self.fieldPositions[.leftovers] != nil { spec.leftovers = named.leftovers }
+        if self.fieldPositions[.freezeLimit] != nil { spec.freezeLimit = named.freezeLimit }
+        if self.fieldPositions[.outsideWork] != nil {
+            spec.refusesOutsideWork = named.refusesOutsideWork
+        }
+        spec.checks.subtract(self.unchecked)
         return spec
     }
 

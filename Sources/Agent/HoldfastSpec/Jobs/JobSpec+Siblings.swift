@@ -10,10 +10,7 @@ extension JobSpec {
     /// The cluster stores no template, so the definitions may differ wherever each has its own name.
     package func isInstance(_ key: Key, like sibling: JobSpec, _ siblingKey: Key) -> Bool {
         guard let pool = key.template, pool == siblingKey.template else { return false }
-        var (own, sibling) = (self, sibling)
-        own.freezesWithoutLimit = false
-        if sibling.hasEarlierDefaults, !own.namesOrphanPolicy { sibling.setOrphanPolicy(nil) }
-        let left = Array(JobsFile.serializeFields(of: own).utf8)
+        let left = Array(JobsFile.serializeFields(of: self).utf8)
         let right = Array(JobsFile.serializeFields(of: sibling).utf8)
         let leftName = Array(key.text.utf8.dropFirst(pool.text.utf8.count))
         let rightName = Array(siblingKey.text.utf8.dropFirst(pool.text.utf8.count))

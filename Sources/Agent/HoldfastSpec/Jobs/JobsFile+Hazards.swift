@@ -7,6 +7,8 @@ extension JobsFile {
         package var hazard: JobHazard
         package var file: String
         package var position: SourcePosition
+        /// Whether YAML has misread the file, so that the hazard is not part of the job's definition.
+        package var isMisreading = false
 
         /// The problem after its place, for an error that has the remedy apart.
         package var why: String {
@@ -39,7 +41,8 @@ extension JobsFile {
             return (job.sourceHazards + others).map {
                 LocatedHazard(
                     hazard: $0, file: job.file,
-                    position: $0.position ?? job.sourcePosition(of: $0.field))
+                    position: $0.position ?? job.sourcePosition(of: $0.field),
+                    isMisreading: $0.field != .schedule && job.sourceHazards.contains($0))
             }
         }
     }

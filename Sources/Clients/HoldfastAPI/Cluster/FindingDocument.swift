@@ -63,6 +63,8 @@ package struct FindingDocument: Codable, Hashable, Sendable {
         case scheduleBlocked = "schedule-blocked"
         /// An alert command keeps failing, so an alert has not reached its recipient.
         case alertUndelivered = "alert-undelivered"
+        /// A member has a version that is too old to share a cluster with this host.
+        case hostOutdated = "host-outdated"
         /// The agent reported a code that this version of the client does not know.
         case unknown
         /// The address that this host advertises, or a link between two hosts.

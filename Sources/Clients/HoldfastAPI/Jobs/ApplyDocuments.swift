@@ -18,8 +18,6 @@ public struct ApplyRequest: Codable, Sendable {
         ///
         /// 0 means that the job must not have been applied.
         public var ifRevision: UInt64?
-        /// An error that the client has found in the definition's source, for which the deployment is refused if the job is new or changed.
-        package var objection: Objection?
 
         /// Creates an element of a request.
         public init(key: String, job: JobDocument, set: String? = nil, ifRevision: UInt64? = nil) {
@@ -30,19 +28,9 @@ public struct ApplyRequest: Codable, Sendable {
         }
 
         enum CodingKeys: String, TypoSuggestingCodingKey {
-            case key, job, set, objection
+            case key, job, set
             case ifRevision = "if_revision"
         }
-    }
-
-    /// An error in the source of a definition.
-    package struct Objection: Codable, Sendable {
-        /// The problem and its place.
-        package var why: String
-        /// The remedy.
-        package var hint: String
-
-        package init(why: String, hint: String) { (self.why, self.hint) = (why, hint) }
     }
 
     /// The sets whose jobs a deployment declares completely.

@@ -311,10 +311,6 @@ public struct KeyDocument: Codable, Sendable {
     ///
     /// It is present only if the client may read the job's logs.
     public var statusText: String?
-    /// Set if the job runs with the defaults and checks of an earlier release.
-    ///
-    /// It keeps them until a change of its definition restarts it.
-    public var hasEarlierDefaults: Bool?
     /// The jobs in `depends_on` that keep this job from starting.
     public var waitingFor: [String]?
     /// The jobs in `depends_on` that would keep this running job from starting again.
@@ -427,7 +423,6 @@ public struct KeyDocument: Codable, Sendable {
         case extraPorts = "extra_ports"
         case readyTimeoutSeconds = "ready_timeout_seconds"
         case statusText = "status_text"
-        case hasEarlierDefaults = "has_earlier_defaults"
         case waitingFor = "waiting_for"
         case blockedBy = "blocked_by"
         case inProgress = "in_progress"

@@ -15,8 +15,6 @@ package struct DeploymentRequest: Sendable {
         package var base: UInt64?
         /// The earlier revision that a rollback installs.
         package var restoredRevision: UInt64?
-        /// An error in the definition's source, which refuses a new or changed job (C42).
-        package var objection: (problem: String, remedy: String)?
         /// The position of the deletion that a rollback takes back, unless a later job may stand in its way (C37).
         var deletedAt: UInt64?
         /// Whether the job only names the protected deployment that a rollback reverts.

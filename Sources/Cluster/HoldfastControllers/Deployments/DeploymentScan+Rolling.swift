@@ -360,8 +360,7 @@ extension DeploymentScan {
         let failed = jobs.filter {
             $0.change == .keep && $0.phase == .staged && $0.record.hasRepeatableFailure
         }
-        guard !failed.isEmpty, row.options.kind == .apply, row.state == .rolling,
-            self.cache.host(earlierThan: "1.0.0-rc4") == nil
+        guard !failed.isEmpty, row.options.kind == .apply, row.state == .rolling
         else { return [] }
         // A deletion waits for every migration, and so does a change that was held back.
         guard

@@ -261,7 +261,7 @@ package struct JobSetPlan: Equatable, Sendable {
                 record.shouldRun ? record.job?.spec : nil,
                 record.mark?.isPending == true ? record.mark?.target?.spec : nil,
             ].filter { $0?.isMigration(hasDependent: false) == true }
-            let begun = record.isComplete || record.runsMigration() ? record.job?.spec : nil
+            let begun = record.mayHaveDoneWork || record.runsMigration() ? record.job?.spec : nil
             return ([begun] + due).compactMap { $0.map { (leftover.key, $0) } }
         }
         // mutant c41WorkIsNotRenamed: false
@@ -273,7 +273,7 @@ package struct JobSetPlan: Equatable, Sendable {
         for job in request.jobs {
             guard let spec = job.target.spec, let record = self.records[job.key],
                 record.job == nil || spec.isOneTime,
-                !record.isComplete || record.job?.spec.hasSameWork(as: spec) != true,
+                !record.mayHaveDoneWork || record.job?.spec.hasSameWork(as: spec) != true,
                 let old = byCommand[spec.command + (spec.container?.command ?? [])]?.first(where: {
                     $0.spec.hasSameWork(as: spec)
                 })

@@ -109,8 +109,7 @@ struct TemplateKeyController: Controller {
     ) -> ControllerRequest<Tag>? {
         guard let record = cache.keys[template]?.record, let spec = record.specForKeys,
             let release = record.job?.revision?.lineage.release,
-            AutomaticJobChange.noteKey(release: release, hasWorked: true).affects(record),
-            cache.host(earlierThan: "1.0.0-rc4") == nil
+            AutomaticJobChange.noteKey(release: release, hasWorked: true).affects(record)
         else { return nil }
         let (index, time) = (cache.templateKeys[template], cache.clusterTime(at: now))
         let hasWorked =

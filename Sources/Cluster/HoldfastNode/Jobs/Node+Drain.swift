@@ -269,7 +269,7 @@ extension Node {
     }
 
     func matchesLocalHost(_ placement: Placement) -> Bool {
-        !(placement.needsCgroups && self.session.lacksCgroups)
+        !self.session.lacksCgroups
             && PlacementOrder.isEligible(
                 PlacementOrder.Candidate(host: self.settings.host, labels: self.settings.labels),
                 placement)

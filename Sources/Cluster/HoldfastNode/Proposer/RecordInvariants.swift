@@ -66,6 +66,7 @@ extension KeyRecord {
                 ?? InvariantViolation(
                     unless: !old.runsMigration() || self.job?.generation == old.job?.generation,
                     "C35: a deployment interrupts no migration")
+                ?? self.repetitionViolation(of: old)
         case .move, .requestMove:
             return InvariantViolation(
                 unless: self.isMovable, "C9: only a restartable service moves")
@@ -89,6 +90,16 @@ extension KeyRecord {
         default: break
         }
         return self.holdingViolation(after: change, of: old, isClosed) ?? self.turnViolation(old)
+    }
+
+    /// Checks that a new definition with the same work does not start a job that may have done it.
+    private func repetitionViolation(of old: KeyRecord) -> InvariantViolation? {
+        guard old.hasUnknownOutcome, let stored = old.job, self.job?.isTransient == false,
+            let spec = self.job?.spec, spec != stored.spec, spec.isOneTime
+        else { return nil }
+        return InvariantViolation(
+            unless: !self.shouldRun || !stored.spec.hasSameWork(as: spec),
+            "C35: an unknown outcome lasts until a start, or until the work changes")
     }
 
     private func holdingViolation(

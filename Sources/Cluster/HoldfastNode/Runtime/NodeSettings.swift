@@ -41,7 +41,7 @@ package struct NodeSettings: Sendable {
     /// The acceptor keeps up to twice as many promises for registers that have no record (P3).
     package var idleRegisterLimit = 4096
     package var lockQuota = LockQuota()
-    /// Whether a guard that runs as root takes strict jobs only if it has cgroups (G33).
+    /// Whether a guard that runs as root takes jobs only if it has cgroups (G33).
     package var needsCgroupsForJobs = false
     /// Whether a process that is already running gets a lock only if it gets a cgroup (G33).
     package var needsCgroupsForLocks = false

@@ -55,7 +55,7 @@ struct LocalSession: Sendable {
     var directoryStallStart: ClockReading?
     /// Whether the session has the label of a failed disk (D6).
     var reportsFailedDisk = false
-    /// Whether the latest guard runs as root without cgroups, and strict jobs must avoid it (G33).
+    /// Whether the latest guard runs as root without cgroups, and jobs must avoid it (G33).
     private(set) var lacksCgroups = false
     /// Whether the services that another host can run are leaving because of a failed disk (D6).
     var isEvacuating = false

@@ -28,14 +28,6 @@ extension Node {
                     details: RunDetails(
                         message: "could not \(step) in time; the host may be overloaded, "
                             + "or a file system may be hanging")))
-        case .launchFailed(let name, .execFilter, let errorNumber):
-            // An rc3 host does not know the number of this step.
-            let reason = "cannot \(LaunchStep.execFilter): \(ErrnoText.text(errorNumber))"
-            self.runDidEnd(
-                name,
-                KeyRecordChange.ExitReport(
-                    termination: .refused(reason), cause: .spontaneous, endedAt: self.wall,
-                    duration: .zero))
         case .launchFailed(let name, let step, let errorNumber):
             // Other hosts do not know this host's default user.
             let user = step == .directory ? self.settings.defaultJobUser : nil

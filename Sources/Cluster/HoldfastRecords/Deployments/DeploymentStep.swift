@@ -239,7 +239,8 @@ extension KeyRecord {
         // mutant c35OnlyRestorationSkips: true
         let maySkip = target.isRestoration
         if maySkip, let spec = target.spec, spec.isMigration(hasDependent: promotion.hasDependent),
-            self.job?.spec.isRunEquivalent(to: spec) != true
+            self.job?.spec.isRunEquivalent(to: spec) != true,
+            target.isComplete || !next.hasUnknownOutcome
         {
             // mutant c35RestoredMigrationIsSkipped: JobIdleReason.none
             next.idleReason = .finished

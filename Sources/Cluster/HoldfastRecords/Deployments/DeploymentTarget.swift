@@ -27,8 +27,11 @@ package struct DeploymentTarget: Hashable, Sendable {
     package static let restart = Self(.restart, nil)
     package static let delete = Self(.delete, nil)
 
-    package init(_ spec: JobSpec, set: String? = nil) {
-        self.init(.define, EncodedJobSpec(spec))
+    /// Creates a target that defines a job.
+    ///
+    /// An unchanged definition keeps the bytes of the `stored` one, so that no release takes it for a change.
+    package init(_ spec: JobSpec, set: String? = nil, over stored: JobDefinition? = nil) {
+        self.init(.define, stored?.spec == spec ? stored?.encodedSpec : EncodedJobSpec(spec))
         self.set = set
     }
 

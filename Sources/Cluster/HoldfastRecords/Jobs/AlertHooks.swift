@@ -324,7 +324,7 @@ extension RunOutcome.Termination {
 }
 
 extension JobSpec {
-    /// Returns whether two specifications differ only in fields that need no restart.
+    /// Returns whether `other` can replace this specification without a restart.
     package func isRunEquivalent(to other: JobSpec) -> Bool {
         var other = other
         other.alertHooks = self.alertHooks
@@ -337,14 +337,15 @@ extension JobSpec {
         other.start = self.start
         other.placement.spread = self.placement.spread
         other.placement.companion = self.placement.companion
-        // A job that is not strict runs as if it had both settings.
-        if !self.isStrict || !other.isStrict {
-            other.isStrict = self.isStrict
-            other.allowsOutsideWork = self.allowsOutsideWork
-            other.freezesWithoutLimit = self.freezesWithoutLimit
+        other.unknownFields = self.unknownFields
+        // C42: a stricter launch applies from the next run, and must not repeat a job.
+        // mutant c42StricterLaunchRepeatsNothing: false
+        if !self.restart.condition.coversExits {
+            if !self.refusesOutsideWork { other.refusesOutsideWork = false }
+            if self.freezeLimit == nil { other.freezeLimit = nil }
+            other.checks.formIntersection(self.checks)
         }
-        // It applies from the next run, and must not repeat a one-time job.
-        if self.runsOnce { other.orphanPolicy = self.orphanPolicy }
+        if self.runsOnce { other.leftovers = self.leftovers }
         // The other restart settings are read from the record when a run ends.
         let condition = other.restart.condition
         other.restart = self.restart

@@ -24,16 +24,13 @@ extension JobSpec {
     }
 
     /// A setting that the previous release does not know.
-    package var newestSetting: String? {
-        if self.placement.companion != .automatic { return "'hosts.with'" }
-        if self.container?.disposable.isEmpty == false { return "'container.disposable'" }
-        return self.port?.endpoint == .privateSocket ? "a 'socket' without 'path'" : nil
-    }
+    package var newestSetting: String? { self.hasRC4Form ? nil : "'unchecked'" }
 
     /// The optional fields of a job, which follow its command.
     ///
-    /// A new field takes the next free number. The rows use accessors, because every encoding and
-    /// decoding visits every field, and a key path is interpreted each time that it is applied.
+    /// A new field takes the next free number, and `StoredJobFields` has number 19. The rows use
+    /// accessors, because every encoding and decoding visits every field, and a key path is
+    /// interpreted each time that it is applied.
     static let fields: [OptionalFieldCodec<JobSpec>] = [
         .init(1, .environment, default: [], get: { $0.environment }, set: { $0.environment = $1 }),
         .init(2, .text(), get: { $0.directory }, set: { $0.directory = $1 }),
@@ -72,7 +69,6 @@ extension JobSpec {
         .init(
             18, .integer(in: 1...100), default: 5, get: { $0.logs.fileCount },
             set: { $0.logs.fileCount = $1 }),
-        .init(19, .tag, get: { $0.storedOrphanPolicy }, set: { $0.orphanPolicy = $1 }),
         .init(20, .schedule, get: { $0.schedule }, set: { $0.schedule = $1 }),
         .init(21, .attributes, default: [:], get: { $0.attributes }, set: { $0.attributes = $1 }),
         .init(22, .hostNumber, get: { $0.number }, set: { $0.number = $1 }),
@@ -96,7 +92,7 @@ extension JobSpec {
         .init(30, .text(), get: { $0.summary }, set: { $0.summary = $1 }),
         .init(
             31, .list(of: .integer(), limit: 256), default: [0],
-            get: { $0.storedSuccessCodes }, set: { $0.storedSuccessCodes = $1 }),
+            get: { $0.successCodes }, set: { $0.successCodes = $1 }),
         .init(
             32, .list(of: .key, limit: Limits.dependencyCount), default: [],
             get: { $0.dependencies }, set: { $0.dependencies = $1 }),
@@ -123,21 +119,63 @@ extension JobSpec {
         .init(
             51, .companion, default: .automatic, get: { $0.placement.companion },
             set: { $0.placement.companion = $1 }),
+        .init(
+            52, .bool, default: false, get: { $0.refusesOutsideWork },
+            set: { $0.refusesOutsideWork = $1 }),
+        .init(
+            53, .integer(in: 0...7), default: 0, get: { $0.checks.rawValue },
+            set: { $0.checks = LaunchChecks(rawValue: $1) }),
+        .init(54, .bool, default: false, get: { $0.isLiteral }, set: { $0.isLiteral = $1 }),
+        .init(
+            55, .bool, default: false, get: { $0.needsListedAccount },
+            set: { $0.needsListedAccount = $1 }),
     ]
+
+    /// The stored fields in which each setting has its own place.
+    var plainForm: StoredJobFields {
+        StoredJobFields(
+            spec: self, leftovers: self.leftovers == self.absentLeftovers ? nil : self.leftovers)
+    }
+}
+
+/// The values of a definition's stored fields.
+///
+/// `leftovers` stands apart, because the meaning of its absence depends on fields that follow it.
+struct StoredJobFields {
+    var spec: JobSpec
+    var leftovers: OrphanProcessPolicy?
+
+    fileprivate static let before = JobSpec.fields.filter { $0.number < 19 }
+    fileprivate static let leftovers: [OptionalFieldCodec<OrphanProcessPolicy?>] = [
+        .init(19, .tag, get: { $0 }, set: { $0 = $1 })
+    ]
+    fileprivate static let after = JobSpec.fields.filter { $0.number > 19 }
 }
 
 extension ByteWriter {
-    mutating func write(_ spec: JobSpec) {
-        ByteCodec.command.write(&self, spec.command)
-        self.write(JobSpec.fields, of: spec)
+    mutating func write(_ spec: JobSpec) { self.write(spec.rc4Form ?? spec.plainForm) }
+
+    mutating func write(_ fields: StoredJobFields) {
+        ByteCodec.command.write(&self, fields.spec.command)
+        self.write(trailing: StoredJobFields.before, of: fields.spec)
+        self.write(trailing: StoredJobFields.leftovers, of: fields.leftovers)
+        self.write(trailing: StoredJobFields.after, of: fields.spec)
+        // mutant c42UnknownFieldsAreKept: UnknownFields()
+        let unknownFields = fields.spec.unknownFields
+        self.write(unknownFields)
+        self.write(UInt8(0))
     }
 }
 
 extension ByteReader {
     mutating func jobSpec() throws(WireFormatError) -> JobSpec {
         let command = try ByteCodec.nonEmptyCommand.read(&self)
-        var spec = try self.read(JobSpec.fields, into: JobSpec(command: command))
-        spec.finishDecodingOrphanPolicy()
+        var spec = try self.read(trailing: StoredJobFields.before, into: JobSpec(command: command))
+        let leftovers = try self.read(trailing: StoredJobFields.leftovers, into: nil)
+        spec = try self.read(trailing: StoredJobFields.after, into: spec)
+        spec.unknownFields = try self.unknownFieldsAndTerminator()
+        spec.leftovers = leftovers ?? spec.absentLeftovers
+        spec.readRC4Form()
         return spec
     }
 

@@ -2,8 +2,9 @@ package import HoldfastCore
 
 /// The specification of a job: its command, user, placement and restart behavior.
 ///
-/// A value of this type is complete and validated. All defaults are filled in, and all strings are
-/// within their limits. HoldfastSpec parses the YAML form, which the examples describe.
+/// A value of this type is complete and validated, and all strings are within their limits. HoldfastSpec
+/// parses the YAML form and fills in today's defaults. The initial values here are the meanings of absent
+/// fields in a record, which never change (C42).
 package struct JobSpec: Hashable, Sendable {
     /// The program and its arguments, with at least one element.
     ///
@@ -21,14 +22,12 @@ package struct JobSpec: Hashable, Sendable {
     package var restart: RestartPolicy
     package var stop: StopPolicy
     package var onQuorumLoss: QuorumLossAction
-    /// How long a process may stay frozen before it is killed.
-    ///
-    /// This is the value that the definition names. See `effectiveFreezeLimit`.
+    /// How long a run may stay frozen before it is killed, or `nil` if it stays so until its host's session is closed.
     package var freezeLimit: Duration?
-    /// Whether the definition has `freeze_limit: never`.
-    package var freezesWithoutLimit = false
-    /// Whether work that the job hands to a daemon or another machine may outlive its run.
-    package var allowsOutsideWork = false
+    /// Whether a launch keeps the job from handing work to the daemons of its host (G32).
+    package var refusesOutsideWork = false
+    /// The checks that a launch makes, which are among `applicableChecks`.
+    package var checks: LaunchChecks = []
     /// Whether the commands and variables are meant as written, even where they look like errors.
     package var isLiteral = false
     /// Whether an operator has chosen `user`, so that a host must list that account for operators (G24).
@@ -36,12 +35,8 @@ package struct JobSpec: Hashable, Sendable {
     /// The agent that accepts a definition sets it. `role` cannot tell, because a task or a rollback can lower that.
     @Incidental package var needsListedAccount = false
     package var logs: LogPolicy
-    /// The policy for processes that outlive the main process, as it is stored.
-    ///
-    /// See `setOrphanPolicy` and `effectiveOrphanPolicy`.
-    package var orphanPolicy: OrphanProcessPolicy?
-    /// Whether the submitted definition names that policy.
-    @Incidental package var namesOrphanPolicy = false
+    /// The policy for processes that outlive the main process.
+    package var leftovers: OrphanProcessPolicy
     /// The job's schedule, or `nil` if the job runs continuously.
     @Indirect package var schedule: JobSchedule?
     /// The process attributes that the job sets.
@@ -73,6 +68,10 @@ package struct JobSpec: Hashable, Sendable {
     @Indirect package var container: JobContainer?
     /// The lowest role of the clients that contributed to this specification.
     package var role = JobRole.administrator
+    /// The fields of a later release, which this one ignores and keeps.
+    package var unknownFields = UnknownFields()
+    /// Whether the stored form has none of the marks of 1.0.0-rc4, which only `rc4Form` needs to know.
+    @Incidental var isUnmarked = true
     /// The value of `plan`, or `nil` if that is empty.
     @Indirect private(set) var storedPlan: RunPlan?
 
@@ -101,16 +100,27 @@ package struct JobSpec: Hashable, Sendable {
         self.queue == nil && self.maxInstances == nil && !self.isClusterAlerts
     }
 
+    /// Whether the job has a number or a runtime directory, which it could share with another one.
+    package var usesHostResource: Bool { self.number != nil || !self.plan[.runtime].isEmpty }
+
+    /// The specification to store for a submitted definition, which notes who has chosen its account (G24).
+    package var admitted: JobSpec {
+        var spec = self
+        spec.needsListedAccount = self.role == .operator && self.user != nil
+        spec.isUnmarked = false
+        return spec
+    }
+
     package init(
         command: [String], environment: [EnvironmentVariable] = [], directory: String? = nil,
         user: String? = nil, group: String? = nil, placement: Placement = Placement(),
         start: StartMode = .automatic, restart: RestartPolicy = RestartPolicy(),
         stop: StopPolicy = StopPolicy(), onQuorumLoss: QuorumLossAction = .freeze,
         freezeLimit: Duration? = nil, logs: LogPolicy = LogPolicy(),
-        orphanPolicy: OrphanProcessPolicy? = nil, schedule: JobSchedule? = nil,
+        leftovers: OrphanProcessPolicy? = nil, schedule: JobSchedule? = nil,
         attributes: [ProcessAttribute: Int32] = [:], number: HostSequenceNumberSetting? = nil
     ) {
-        self.orphanPolicy = orphanPolicy
+        self.leftovers = leftovers ?? (schedule == nil ? .stop : .wait)
         self.attributes = attributes
         self.command = command
         self.environment = environment
@@ -186,8 +196,6 @@ package struct Placement: Hashable, Sendable {
     package var companion = Companion.automatic
     /// The job's floating addresses in ascending order, which only some hosts can have (G30).
     package var addresses: [IPPrefix] = []
-    /// Whether the hosts with `Candidate.noCgroupsLabel` are excluded, as for every strict job.
-    package var needsCgroups = false
 
     /// The names of the only hosts that may run the job, if `require` names any.
     package var requiredHosts: [String] { self.require.filter { $0.name == "host" }.map(\.value) }

@@ -99,6 +99,27 @@ extension KeyRecord {
             && (self.job?.spec.restart.condition == .never || !self.shouldRun)
     }
 
+    /// Whether the job may have done its work.
+    ///
+    /// It is held, its one run was interrupted, or a rollback has restored it without the outcome of that run.
+    package var hasUnknownOutcome: Bool {
+        if self.idleReason == .held { return true }
+        guard self.idleReason == .finished, self.job?.spec.isOneTime == true else { return false }
+        return self.lastOutcome.map { $0.status == .interrupted } ?? !self.hasSucceeded
+    }
+
+    /// Whether another run could do the job's work a second time.
+    package var mayHaveDoneWork: Bool { self.isComplete || self.hasUnknownOutcome }
+
+    /// Returns whether a job that has done its work, or may have, stays idle under a new definition (C35).
+    package func keepsOutcome(changingTo spec: JobSpec) -> Bool {
+        guard self.holder == nil, !self.shouldRun, self.job?.spec.hasSameWork(as: spec) == true
+        else { return false }
+        if self.isComplete, spec.isOneTime { return true }
+        // mutant c35UnknownOutcomeLasts: return false
+        return self.hasUnknownOutcome && (spec.isOneTime || spec.restart.condition == .never)
+    }
+
     /// Whether this is a one-time job that has yet to succeed under its present definition.
     package var awaitsSuccess: Bool { self.job?.spec.isOneTime == true && !self.hasSucceeded }
 

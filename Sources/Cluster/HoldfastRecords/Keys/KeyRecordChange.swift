@@ -435,17 +435,16 @@ package enum KeyRecordChange: Hashable, Sendable {
         }
         next.endSchedule()
         next.clearOutcomeOfDeletedJob()
-        // C35: a job that has done its work only runs again for other work.
+        let isDeclared = !isTransient && next.job?.isTransient == false
+        // A file can take over a job from `holdfast run`.
+        let isSameJob = isDeclared || (!isTransient && next.hasUnknownOutcome)
         // mutant c35SuccessOutlastsSettings: false
-        let keepsSuccess =
-            next.isComplete && next.holder == nil && !next.shouldRun && spec.isOneTime
-            && !isTransient && next.job?.isTransient == false
-            && next.job?.spec.hasSameWork(as: spec) == true
-        if !keepsSuccess { next.prepare(for: spec) }
-        let isSame = keepsSuccess || next.job?.spec.isRunEquivalent(to: spec) == true
+        let keepsOutcome = isSameJob && next.keepsOutcome(changingTo: spec)
+        if !keepsOutcome { next.prepare(for: spec) }
+        let isSame = keepsOutcome || next.job?.spec.isRunEquivalent(to: spec) == true
         // A change that restarts no running job must not repeat a finished one either.
-        let staysFinished =
-            isSame && !isTransient && next.job?.isTransient == false && next.idleReason == .finished
+        let staysIdle = keepsOutcome || (isSame && isDeclared && next.idleReason == .finished)
+        let idleReason = staysIdle && next.idleReason != .gaveUp ? next.idleReason : .none
         let previous = isTransient || next.job?.isTransient == true ? nil : next.job
         let isStopped = previous?.isStoppedByUser == true
         let isWanted =
@@ -465,7 +464,7 @@ package enum KeyRecordChange: Hashable, Sendable {
             visibleRunFloor: next.visibleRunFloor(for: spec, counter: counter))
         if isStopped { next.job?.stopForUser() }
         Self.resetRestartState(&next)
-        if staysFinished { next.idleReason = .finished }
+        next.idleReason = idleReason
         next.lastRequest = request
         return .write(next)
     }
@@ -589,10 +588,12 @@ extension KeyRecord {
         else { return }
         var rest = JobSpec(
             command: spec.command, user: spec.user, restart: RestartPolicy(condition: .never))
-        (rest.task, rest.role) = (spec.task, spec.role)
+        rest.task = spec.task
+        rest.role = spec.role
         if spec.task == nil {
             rest.environment = spec.environment.filter { $0.name.hasPrefix("HOLDFAST_ALERT") }
         }
+        rest.leftovers = rest.absentLeftovers
         self.job?.spec = rest
     }
 

@@ -140,15 +140,19 @@ package enum PlacementOrder {
         }
     }
 
-    /// Returns whether the candidate has all the labels that a job requires, and can have its address.
+    /// Returns whether the candidate matches a job, and can contain it (G33).
     package static func isEligible(_ candidate: Candidate, _ placement: Placement) -> Bool {
-        placement.require.allSatisfy {
-            Self.hasLabel(candidate, $0)
-                || $0.name == "host" && placement.requiredHosts.contains(candidate.host.text)
+        !candidate.lacksCgroups && Self.matches(candidate, placement)
+    }
+
+    /// Returns whether the candidate has all the labels that a job requires, and can have its address.
+    private static func matches(_ candidate: Candidate, _ placement: Placement) -> Bool {
+        let hasLabels = placement.require.allSatisfy { label in
+            if Self.hasLabel(candidate, label) { return true }
+            return label.name == "host" && placement.requiredHosts.contains(candidate.host.text)
         }
-            && !(placement.needsCgroups && candidate.lacksCgroups)
-            && (placement.addresses.isEmpty
-                || AddressOffer(candidate.labels).refusal(of: placement.addresses) == nil)
+        guard hasLabels, !placement.addresses.isEmpty else { return hasLabels }
+        return AddressOffer(candidate.labels).refusal(of: placement.addresses) == nil
     }
 
     /// Returns why none of the hosts that are up is eligible for a job, or `nil` if one is.
@@ -168,15 +172,11 @@ package enum PlacementOrder {
         return "no host that is up can have its 'address' (on \(first.host), \(refusal))"
     }
 
-    /// Returns a reason if some of the hosts match a job, and none of those has the cgroups that it needs.
+    /// Returns a reason if some of the hosts match a job, and none of those has cgroups.
     package static func cgroupObstacle(to placement: Placement, among hosts: [Candidate]) -> String?
     {
-        var lenient = placement
-        lenient.needsCgroups = false
-        let matching = hosts.filter { Self.isEligible($0, lenient) }
-        guard placement.needsCgroups, let first = matching.first,
-            matching.allSatisfy(\.lacksCgroups)
-        else { return nil }
+        let matching = hosts.filter { Self.matches($0, placement) }
+        guard let first = matching.first, matching.allSatisfy(\.lacksCgroups) else { return nil }
         return matching.count == 1
             ? "the only matching host that is up, \(first.host), has no cgroups"
             : "no matching host that is up has cgroups"
@@ -206,7 +206,7 @@ package enum PlacementOrder {
 extension Placement {
     /// Returns whether all of the hosts are eligible, for the price of one look at each.
     package func admitsAll(_ hosts: [PlacementOrder.Candidate]) -> Bool {
-        self.isUnrestricted && !(self.needsCgroups && hosts.contains(where: \.lacksCgroups))
+        self.isUnrestricted && !hosts.contains(where: \.lacksCgroups)
     }
 
     /// Returns the name of the template whose instances `key` is kept apart from, if there is one.

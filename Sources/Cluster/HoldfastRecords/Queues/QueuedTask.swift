@@ -228,7 +228,7 @@ package struct QueuedTask: StoredRecord, Hashable, Sendable {
             self.arguments.flatMap { arguments in queue.taskProgram.map { $0 + arguments } }
             ?? self.command
         spec.role = min(queue.role, self.role)
-        spec.allowsOutsideWork = queue.allowsOutsideWork || self.allowsOutsideWork
+        if self.allowsOutsideWork { spec.refusesOutsideWork = false }
         // The state directory is the default working directory.
         if queue.directory == nil, queue.plan[.state].isEmpty {
             spec.directory = self.directory

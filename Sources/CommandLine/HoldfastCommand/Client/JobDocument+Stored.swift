@@ -20,14 +20,4 @@ extension JobDocument {
                 exitStatus: .unavailable)
         }
     }
-
-    /// Returns the job of a key as the cluster has stored it, including its earlier defaults.
-    func storedSpec(of key: HoldfastCore.Key, in document: KeyDocument) throws(CommandFailure)
-        -> JobSpec
-    {
-        var spec = try self.storedSpec(of: key)
-        spec.isStrict = document.hasEarlierDefaults != true
-        if !spec.isStrict { spec.restoreEarlierDefaults() }
-        return spec
-    }
 }

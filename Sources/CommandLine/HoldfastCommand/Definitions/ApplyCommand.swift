@@ -71,8 +71,7 @@ struct ApplyCommand: ParsableCommand {
         var declaration = try self.sources.read()
         declaration.sets.overrides = self.yes
         let client = try self.options.connection.client()
-        let hazards = try declaration.file.hazards(asking: client)
-        declaration.object(to: hazards)
+        if let failure = try declaration.hazardFailure(asking: client) { throw failure }
         let (file, jobs) = (declaration.file, declaration.jobs)
         try file.checkDependencies(client)
         let options = try self.options.deploymentOptions(autoRevert: self.autoRevert)
@@ -92,14 +91,8 @@ struct ApplyCommand: ParsableCommand {
         } catch let refusal as APIFailure {
             let flags = (self.yes ? ["--yes"] : []) + (self.autoRevert ? ["--auto-revert"] : [])
             throw self.sources.completing(
-                client.explainingEarlierAgent(refusal), others: flags + self.options.words)
+                refusal, others: flags + self.options.words)
         }
-        Output.notes(
-            hazards.diagnostics.map { error in
-                var note = error
-                note.message = "the next change will be refused: " + error.message
-                return note
-            })
         Output.notes(file.overlapNotes(watcher.rows.map { ($0.key, $0.typicalDurationSeconds) }))
         Self.list(
             watcher.rows.filter { $0.outcome == .deleted }.map(\.key),

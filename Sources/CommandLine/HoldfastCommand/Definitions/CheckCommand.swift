@@ -16,8 +16,7 @@ struct CheckCommand: ParsableCommand {
             instead, and anything that is missing there is an error.
 
             A setting with which a job could run twice, lose data or not do what it says is an \
-            error, such as bash syntax in 'shell'. Notes only inform. Every job counts as new. \
-            With --cluster, a job that the cluster has in the same form is accepted, as by 'apply'.
+            error, such as bash syntax in 'shell'. Notes only inform.
 
             A host configuration is recognized by its fields. Check it as root on its own host, \
             where its users, directories, addresses and certificates are also tried.
@@ -73,38 +72,30 @@ struct CheckCommand: ParsableCommand {
         guard isValid else { throw ExitCode(ExitStatusCode.negative.rawValue) }
     }
 
-    /// Returns the errors that apply only to new and changed jobs.
+    /// Returns the errors of a file that parses.
     private func hazardErrors(of file: JobsFile) throws -> [String] {
         let hazards =
             try file.hazards(asking: self.cluster ? self.connection.client() : nil)
             + file.chainErrors
-        let errors = hazards.diagnostics
-        // Only the cluster knows which jobs are new, and which directories its other jobs have.
+        let errors = hazards.diagnostics.map(\.description)
+        // Only the cluster knows which directories and numbers its other jobs have.
         let usesHost = file.jobs.contains {
             $0.spec.number != nil || !$0.spec.plan.directories.isEmpty
         }
-        guard self.cluster, usesHost || !errors.isEmpty else { return errors.map(\.description) }
+        guard self.cluster, usesHost, errors.isEmpty else { return errors }
         let jobs = file.jobs.map { ApplyRequest.Job(key: $0.key.text, job: JobDocument($0.spec)) }
         var sets = ApplyRequest.Sets()
         sets.overrides = true
-        var declaration = JobSetOptions.Declaration(file: file, jobs: jobs, sets: sets)
-        declaration.object(to: hazards)
         let plan: PlanDocument
         do {
-            plan = try self.connection.client().plan(declaration)
+            plan = try self.connection.client().plan(.init(file: file, jobs: jobs, sets: sets))
         } catch let failure as APIFailure where failure.exitStatus == .notPermitted {
-            return errors.map(\.description)
+            return []
         }
         guard let refusal = plan.refusal.map({ APIFailure(status: 409, document: $0) }),
             refusal.exitStatus == .badData
         else { return [] }
-        let changed = Set(
-            plan.jobs.filter { $0.outcome != .unchanged }.map { ByteEqualString($0.key) })
-        let own = hazards.filter { changed.contains(ByteEqualString($0.hazard.key.text)) }
-            .diagnostics
-        return own.isEmpty
-            ? ["\(file.file): \(refusal.summary): \(refusal.why); \(refusal.next)"]
-            : own.map(\.description)
+        return ["\(file.file): \(refusal.summary): \(refusal.why); \(refusal.next)"]
     }
 
     private func checkJobs(in files: [(name: String, bytes: [UInt8])]) throws {

@@ -44,15 +44,17 @@ struct DiffCommand: ParsableCommand {
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
-        var declaration = try self.sources.read()
+        let declaration = try self.sources.read()
         let client = try self.connection.client()
-        declaration.object(to: try declaration.file.hazards(asking: client))
+        let hazard = try declaration.hazardFailure(asking: client)
         try declaration.file.checkDependencies(client)
         Output.notes(declaration.file.warnings)
         var plan = try client.plan(declaration, showsEnvironment: self.environment.showEnv)
-        let refusal = plan.refusal.map {
-            self.sources.completing(APIFailure(status: 409, document: $0))
-        }
+        let refusal =
+            hazard
+            ?? plan.refusal.map {
+                self.sources.completing(APIFailure(status: 409, document: $0))
+            }
         plan.refusal = refusal?.document
         if self.json { try Output.json(plan) } else { for job in plan.jobs { Self.print(job) } }
         let changed = plan.jobs.count { $0.outcome == .created || $0.outcome == .changed }
@@ -105,12 +107,8 @@ extension HoldfastClient {
     func plan(_ declaration: JobSetOptions.Declaration, showsEnvironment: Bool = false)
         throws(APIFailure) -> PlanDocument
     {
-        do {
-            return try self.wait { [jobs = declaration.jobs, sets = declaration.sets] in
-                try await $0.plan(jobs, sets: sets, showsEnvironment: showsEnvironment)
-            }
-        } catch {
-            throw self.explainingEarlierAgent(error)
+        try self.wait { [jobs = declaration.jobs, sets = declaration.sets] in
+            try await $0.plan(jobs, sets: sets, showsEnvironment: showsEnvironment)
         }
     }
 }

@@ -152,7 +152,7 @@ struct GetCommand: ParsableCommand {
                         + "use -o json to include the job")
                 continue
             }
-            jobs.append((key, try job.storedSpec(of: key, in: document)))
+            jobs.append((key, try job.storedSpec(of: key)))
         }
         return jobs
     }

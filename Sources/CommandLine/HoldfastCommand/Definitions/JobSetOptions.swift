@@ -13,15 +13,22 @@ struct JobSetOptions: ParsableArguments {
         var jobs: [ApplyRequest.Job]
         var sets: ApplyRequest.Sets
 
-        /// Adds the first hazard of each job to the request, because only the cluster knows which jobs are new.
-        mutating func object(to hazards: [JobsFile.LocatedHazard]) {
-            let first = Dictionary(hazards.map { (ByteEqualString($0.hazard.key.text), $0) }) {
-                first, _ in first
+        /// Returns the error for the first hazard that the request would add to the cluster.
+        ///
+        /// The definition of a stored job is no error, because what `get` prints must be accepted.
+        func hazardFailure(asking client: HoldfastClient) throws -> APIFailure? {
+            let hazards = try self.file.hazards(asking: client)
+            guard !hazards.isEmpty else { return nil }
+            let changed = (try? client.plan(self)).map { plan in
+                Set(plan.jobs.filter { $0.outcome != .unchanged }.map { ByteEqualString($0.key) })
             }
-            for index in self.jobs.indices {
-                self.jobs[index].objection = first[ByteEqualString(self.jobs[index].key)].map {
-                    .init(why: $0.why, hint: $0.hazard.remedy)
-                }
+            let first = hazards.first {
+                $0.isMisreading || changed?.contains(ByteEqualString($0.hazard.key.text)) != false
+            }
+            return first.map {
+                APIFailure(
+                    status: 409, summary: "cannot accept job '\($0.hazard.key)'", why: $0.why,
+                    next: $0.hazard.remedy + "; nothing was changed", exit: .badData)
             }
         }
     }
@@ -61,9 +68,7 @@ struct JobSetOptions: ParsableArguments {
         let file = try inputs.parse()
         let jobs = file.jobsInDependencyOrder.map {
             ApplyRequest.Job(
-                key: $0.key.text,
-                // An explicit default can replace the earlier one of a stored job.
-                job: JobDocument($0.spec, includesDefaults: $0.spec.namesOrphanPolicy),
+                key: $0.key.text, job: JobDocument($0.spec, includesDefaults: false),
                 set: inputs.sets[$0.file])
         }
         var sets = ApplyRequest.Sets(
@@ -92,20 +97,5 @@ struct JobSetOptions: ParsableArguments {
         var refusal = refusal
         refusal.document.hint += ": holdfast apply \(shell: words)"
         return refusal
-    }
-}
-
-extension HoldfastClient {
-    /// Returns a better error for a request with sets, if the agent's release does not know them.
-    func explainingEarlierAgent(_ failure: APIFailure) -> APIFailure {
-        guard failure.status == 400, let version = try? self.send(EndpointRequest(.status)).version,
-            !Version.isAtLeast(version, "1.0.0-rc4")
-        else { return failure }
-        return APIFailure(
-            status: 409, summary: "cannot plan the deployment",
-            why: "that needs Holdfast 1.0.0-rc4, and the agent has \(version)",
-            next:
-                "finish the upgrade of the hosts, or use the command of that version; nothing was changed",
-            exit: .badData)
     }
 }

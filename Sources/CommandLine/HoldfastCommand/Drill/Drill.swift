@@ -116,7 +116,7 @@ final class Drill {
             if step.result == .ok { break }
         }
         // A move resets the count of failures. Without one, only a restart does.
-        guard self.plan.spec.restartLimit != nil, !self.hasJobEnded,
+        guard self.plan.spec.restart.limit != nil, !self.hasJobEnded,
             let document = self.describe(),
             document.phase == .running, document.restarts > 0
         else { return }

@@ -65,19 +65,18 @@ struct DrillPlan {
     init(_ document: KeyDocument, hosts: [HostDocument], freezeTime: Duration) throws {
         self.key = document.key
         self.job = document.job ?? JobDocument(fields: .null)
-        self.spec = try self.job.storedSpec(of: Key(document.key), in: document)
+        self.spec = try self.job.storedSpec(of: Key(document.key))
         self.origin = document.host ?? ""
-        let time = min(freezeTime, (self.spec.effectiveFreezeLimit ?? freezeTime * 2) / 2)
+        let time = min(freezeTime, (self.spec.freezeLimit ?? freezeTime * 2) / 2)
         self.freezeTime = self.spec.onQuorumLoss == .freeze && time >= .seconds(0.5) ? time : nil
         self.transitionTime = self.spec.stop.grace + .seconds(document.readyTimeoutSeconds ?? 0)
         for host in hosts where host.state != .removed {
             // The labels of a host that is down may be unknown.
             let isUp = host.state == .up
-            var placement = Placement(
+            let placement = Placement(
                 require: self.spec.placement.require.filter {
                     isUp || !host.labels.isEmpty || $0.name == "host"
                 })
-            placement.needsCgroups = self.spec.placement.needsCgroups
             let candidate = PlacementOrder.Candidate(
                 host: try HostName(host.host), labels: host.labels.map(Label.init))
             guard host.isWitness != true, PlacementOrder.isEligible(candidate, placement) else {
@@ -133,7 +132,7 @@ struct DrillPlan {
             steps.append(
                 "Move it to \(self.destinations.joined(separator: ", then to "))"
                     + (self.canReturn ? ", then back to \(self.origin)." : "."))
-        } else if self.spec.restartLimit != nil {
+        } else if self.spec.restart.limit != nil {
             steps.append("Restart it, so that the kill does not count toward its restart limit.")
         }
         return ["This drill will interrupt job '\(self.key)', which is running on \(self.origin):"]
@@ -150,7 +149,7 @@ struct DrillPlan {
     }
 
     private var freezeLimitText: String? {
-        self.spec.effectiveFreezeLimit.map {
+        self.spec.freezeLimit.map {
             "a loss of quorum kills the job once it has been frozen for "
                 + "\(DurationFormat.format($0)) (freeze_limit)"
         }

@@ -104,7 +104,7 @@ struct ShowCommand: ParsableCommand {
             title("Definition")
             do {
                 let spec = self.environment.redacting(
-                    try job.storedSpec(of: self.key, in: document))
+                    try job.storedSpec(of: self.key))
                 Output.text(JobsFile.serialize([(self.key, spec)]))
             } catch {
                 Output.line(TerminalSanitizer.sanitize("\(error.summary); \(error.next)"))

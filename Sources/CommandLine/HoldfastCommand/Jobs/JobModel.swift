@@ -26,7 +26,7 @@ struct JobModel {
                     : "run the command as the job's user, or as root",
                 exitStatus: document.job == nil ? .badData : .notPermitted)
         }
-        (self.key, self.spec) = (key, try job.storedSpec(of: key, in: document))
+        (self.key, self.spec) = (key, try job.storedSpec(of: key))
         self.host = document.host ?? document.last?.host
     }
 
@@ -46,8 +46,13 @@ struct JobModel {
         if var container = self.spec.container {
             (container.command, container.ports) = (command, [])
             (job.container, job.command) = (container, JobContainer.hostCommand)
-            job.setOrphanPolicy(options.leftovers == nil ? nil : job.effectiveOrphanPolicy)
+            if options.leftovers == nil { job.leftovers = job.defaultLeftovers }
         }
+        var lifted = self.spec.liftedChecks
+        if job.plan.environmentFiles != self.spec.plan.environmentFiles {
+            lifted.remove(.environmentFile)
+        }
+        job.checks = job.applicableChecks.subtracting(lifted)
         return JobDocument(try JobDocument(job).spec())
     }
 
@@ -77,15 +82,15 @@ struct JobModel {
         job.plan.limits = RunPlan.ResourceLimits(
             memoryBytes: job.plan.limits.memoryBytes ?? plan.limits.memoryBytes,
             milliCPUs: job.plan.limits.milliCPUs ?? plan.limits.milliCPUs, pids: plan.limits.pids)
-        job.allowsOutsideWork = job.allowsOutsideWork || model.allowsOutsideWork
+        if !model.refusesOutsideWork { job.refusesOutsideWork = false }
         job.isLiteral = model.isLiteral
         job.plan.ulimits = plan.ulimits
         job.plan.capabilities = plan.capabilities
         job.plan.protections = plan.protections
         let labels = Set(job.placement.require.map(\.name))
         job.placement.require += model.placement.require.filter { !labels.contains($0.name) }
-        // A job that rc3 has stored may keep its state on the disk of whichever host runs it.
-        if !model.isStrict, job.hasMovableState, let host = self.host {
+        // Without that check, the job may keep its state on the disk of whichever host runs it.
+        if model.liftedChecks.contains(.stateDirectory), job.hasMovableState, let host = self.host {
             job.placement.require.removeAll { $0.name == "host" }
             job.placement.require.append(Label(name: "host", value: host))
         }

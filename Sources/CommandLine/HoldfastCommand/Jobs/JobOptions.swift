@@ -98,8 +98,8 @@ struct JobOptions: ParsableArguments {
         let limits = JSON.object(omittingNil: [
             "memory": self.memory.map { .string($0) }, "cpus": self.cpus.map { .string($0) },
         ])
-        spec.allowsOutsideWork = self.outsideWork
-        spec.setOrphanPolicy(nil)
+        spec = spec.withDefaults()
+        spec.refusesOutsideWork = !self.outsideWork
         guard case .object(var fields) = JobDocument(spec, includesDefaults: false).fields else {
             preconditionFailure("a job definition is an object")
         }

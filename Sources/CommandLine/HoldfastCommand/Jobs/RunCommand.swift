@@ -210,10 +210,11 @@ struct RunCommand: ParsableCommand {
     private func warnIfDefinitionDiffers(_ document: KeyDocument, _ requested: JobDocument) throws {
         guard let job = document.job else { return }
         var wanted = try requested.spec()
-        let requestedPolicy = wanted.effectiveOrphanPolicy
-        if self.restart == nil { wanted.restart = try job.spec().restart }
-        let policy = try job.spec().effectiveOrphanPolicy
-        wanted.setOrphanPolicy(self.options.leftovers == nil ? policy : requestedPolicy)
+        if self.restart == nil {
+            wanted.restart = try job.spec().restart
+            wanted.freezeLimit = wanted.defaultFreezeLimit
+        }
+        if self.options.leftovers == nil { wanted.leftovers = try job.spec().leftovers }
         guard try job.spec() != wanted else { return }
         let key = TerminalSanitizer.shellQuote(self.key.text)
         let difference =

@@ -77,7 +77,7 @@ enum ImportValidator {
             if jobs[index].isScheduled, let hazard = JobHazard.outsideWork(of: definition.key, spec)
             {
                 let line = jobs[index].command?.line ?? jobs[index].origin
-                spec.allowsOutsideWork = true
+                spec.refusesOutsideWork = false
                 jobs[index].set(
                     "outside_work", "allow", line, remark: "The work can outlive its run.")
                 jobs[index].warn(line, "\(hazard.problem).")

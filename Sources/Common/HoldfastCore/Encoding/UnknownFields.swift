@@ -27,10 +27,28 @@ extension ByteReader {
     ///   is not a list of fields.
     @discardableResult
     package mutating func finishWithUnknownFields() throws(WireFormatError) -> UnknownFields {
+        try self.unknownFields { $0.remaining > 0 }
+    }
+
+    /// Reads the fields that this release may ignore, and the zero that ends their list.
+    ///
+    /// - Throws: `WireFormatError.unknown` for a field that must not be ignored.
+    package mutating func unknownFieldsAndTerminator() throws(WireFormatError) -> UnknownFields {
+        let fields = try self.unknownFields {
+            $0.nextByte ?? 0 >= UnknownFields.firstIgnorableNumber
+        }
+        guard try self.byte() == 0 else { throw .unknown }
+        return fields
+    }
+
+    private mutating func unknownFields(while hasField: (Self) -> Bool) throws(WireFormatError)
+        -> UnknownFields
+    {
         var fields = UnknownFields()
-        guard self.remaining > 0 else { return fields }
-        var (start, last) = (self, UInt8(0))
-        while self.remaining > 0 {
+        guard hasField(self) else { return fields }
+        var start = self
+        var last: UInt8 = 0
+        while hasField(self) {
             let number = try self.byte()
             guard number > last, let count = try? self.count(limit: .max), count > 0 else {
                 throw .trailing
@@ -39,7 +57,7 @@ extension ByteReader {
             _ = try self.raw(count: count)
             last = number
         }
-        fields.bytes = Array(try start.raw(count: start.remaining))
+        fields.bytes = Array(try start.raw(count: start.remaining - self.remaining))
         return fields
     }
 }

@@ -32,7 +32,7 @@ package struct LaunchStep: RawRepresentable, Hashable, Sendable {
     /// The checks that only root controls the program and the PATH of a process of root (G25).
     package static let programOwner = Self(19)
     package static let pathOwner = Self(20)
-    /// The filter that shows a run's programs to `hf-exec` (G32), which no record names.
+    /// The filter that shows a run's programs to `hf-exec` (G32).
     package static let execFilter = Self(21)
 
     // Returns the step that sets the `ProcessAttribute` with the given number, which is at most

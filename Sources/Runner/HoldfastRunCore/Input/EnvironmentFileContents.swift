@@ -28,7 +28,7 @@ package struct EnvironmentFileContents: Hashable, Sendable {
 
     /// The assignments in the file's order, which may repeat a name.
     package private(set) var variables: [Variable] = []
-    /// The lines with which no strict job starts.
+    /// The lines with which a job starts only if it lifts that check.
     ///
     /// An unclear value is read as systemd reads it.
     package private(set) var unclearLines: [UnclearLine] = []

@@ -148,19 +148,16 @@ struct LaunchSpecBuilderTests {
         #expect(try !launch(.operator) { _ in }.get().allowsRoot)
     }
 
-    @Test("G24: The account that an operator has chosen must be listed, unless the job is spared")
+    @Test("G24: The account that an operator has chosen must be listed")
     func listedAccounts() throws {
         var job = JobSpec(command: ["/bin/true"], user: "bin")
         job.role = .operator
         var access = HostConfiguration.AccessControl()
-        #expect(self.succeeded(try self.prepare(job.admitted(over: job), users: .any)))
-        #expect(!self.succeeded(try self.prepare(job.admitted(over: nil), users: .any)))
-        var alert = job.admitted(over: job)
-        alert.environment = [EnvironmentVariable(name: AlertJobRules.textVariable, value: "x")]
-        #expect(!self.succeeded(try self.prepare(alert, users: .any)))
+        #expect(self.succeeded(try self.prepare(job, users: .any)))
+        #expect(!self.succeeded(try self.prepare(job.admitted, users: .any)))
         access.operatorUsers = ["bin"]
         #expect(
-            self.succeeded(try self.prepare(job.admitted(over: nil), users: .any, access: access)))
+            self.succeeded(try self.prepare(job.admitted, users: .any, access: access)))
     }
 
     @Test("A job cannot use a group that its user is not a member of")

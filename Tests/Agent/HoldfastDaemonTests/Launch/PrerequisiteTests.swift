@@ -63,8 +63,8 @@ struct PrerequisiteTests {
         arguments: [
             "command: [/no/x], pre_start: [sh], env_file: /no/env",
             "command: [no-such], env_file: /etc/passwd",
-            "command: [x], env: {PATH: bin}, state_directory: no-such",
-            "command: [sh], state_directory: no-such, directory: /var/lib/no-such",
+            "command: [x], env: {PATH: bin}, state_directory: no-such, hosts: {require: {host: h1}}",
+            "command: [sh], state_directory: no-such, directory: /var/lib/no-such, hosts: {require: {host: h1}}",
             "command: [/run/no-such/x], runtime_directory: no-such",
             "shell: /no/x || true", "shell: /no/$NAME", "queue: {}",
         ])

@@ -26,7 +26,7 @@ struct LogRelayTests {
         private let a: HostName
         private let b: HostName
 
-        init(release: String = Version.text) throws {
+        init() throws {
             self.remoteLogs = try LogFixture()
             self.localLogs = try LogFixture()
             (self.a, self.b) = (try HostName("a"), try HostName("b"))
@@ -49,8 +49,6 @@ struct LogRelayTests {
                             self.channels.withLock { $0.append(channel) }
                             completion(channel)
                         }
-                } release: { _ in
-                    release
                 }
                 LogRelay(logs: self.remoteLogs.collector, host: self.b, members: members)
                     .register(withMemberRouter: router)
@@ -170,14 +168,6 @@ struct LogRelayTests {
         try pair.remoteLogs.wait { output.text.hasSuffix("the end\n") }
         #expect(output.text == Self.text + "the end\n")
         try pair.remoteLogs.loop.submit { cancel.value() }.wait()
-        try pair.shutDown()
-    }
-
-    @Test("A host of an earlier release is named as the reason for its missing output")
-    func earlierRelease() throws {
-        let pair = try RelayPair(release: "1.0.0-rc3")
-        pair.isReachable.withLock { $0 = false }
-        #expect(try pair.merge(1).contains("b runs Holdfast 1.0.0-rc3"))
         try pair.shutDown()
     }
 

@@ -53,7 +53,7 @@ struct FrequentResponseTests {
         (key.set, key.timeZone, key.waitCause, key.works) = ("f", "UTC", .nextTick, true)
         #expect(try PlainKeyDocument.encode(key) == JSON.encode(key))
         // `PlainKeyDocument` must write a new field, or check that it is absent.
-        #expect(Mirror(reflecting: key).children.count == 22 + 25)
+        #expect(Mirror(reflecting: key).children.count == 22 + 24)
         key.warning = "a rare field"
         #expect(try PlainKeyDocument.encode(key) == JSON.encode(key))
     }

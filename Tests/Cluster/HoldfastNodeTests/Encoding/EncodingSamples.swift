@@ -38,7 +38,7 @@ enum EncodingSamples {
             limit: RestartPolicy.Limit(count: 10, within: .seconds(900))),
         stop: StopPolicy(signal: 2, grace: .seconds(3)), onQuorumLoss: .stop,
         freezeLimit: .seconds(60), logs: LogPolicy(fileBytes: 1, fileCount: 100),
-        orphanPolicy: .wait, number: Self.number)
+        leftovers: .wait, number: Self.number)
 
     private static let number: HostSequenceNumberSetting = {
         do {

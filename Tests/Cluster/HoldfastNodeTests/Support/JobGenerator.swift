@@ -72,7 +72,7 @@ struct JobGenerator {
         if self.oneIn(2) { spec.attributes = [.umask: 0o777, .nice: 19] }
         if self.oneIn(2) { spec.stop = StopPolicy(signal: 2, grace: Limits.jobDuration) }
         if self.oneIn(2) { spec.freezeLimit = Limits.jobDuration }
-        spec.allowsOutsideWork = self.count.isMultiple(of: 3)
+        spec.refusesOutsideWork = !self.count.isMultiple(of: 3)
         spec.isLiteral = self.count.isMultiple(of: 5)
         if self.oneIn(2) { spec.logs = LogPolicy(fileBytes: 1 << 30, fileCount: 100) }
         if self.oneIn(3) { spec.alertHooks.onFailure = self.command(bytes / 2, limit: 100) }
@@ -101,8 +101,9 @@ struct JobGenerator {
 
     mutating func job() -> JobSpec {
         var spec = self.fields()
-        spec.setOrphanPolicy(spec.orphanPolicy)
-        return spec
+        spec.checks = self.count.isMultiple(of: 4) ? [] : spec.applicableChecks
+        if spec.runsOnce { spec.restart.limit = nil }
+        return spec.admitted
     }
 
     private mutating func fields() -> JobSpec {
@@ -126,12 +127,12 @@ struct JobGenerator {
         }
         if self.oneIn(3) {
             spec.schedule = self.schedule()
-            spec.orphanPolicy = self.oneIn(2) ? .stop : nil
+            spec.leftovers = self.oneIn(2) ? .stop : .wait
         } else {
             spec.start = self.pick(StartMode.allCases)
             spec.restart.condition = self.pick(RestartPolicy.Condition.allCases)
             if self.oneIn(2) { spec.restart.limit = .init(count: 100, within: .seconds(60)) }
-            spec.orphanPolicy = self.oneIn(2) ? .wait : nil
+            spec.leftovers = self.oneIn(2) ? .wait : .stop
             let endpoints: [JobPort.Endpoint?] = [
                 nil, .port(2000 + self.count, to: nil),
                 .socket(ByteEqualString("/run/\(self.count)")),
@@ -141,7 +142,7 @@ struct JobGenerator {
                 spec.port?.extraPorts = [.init(name: "metrics", listen: 30_000 + self.count)]
             }
         }
-        if bytes <= 2000, spec.orphanPolicy == nil, spec.port == nil, self.oneIn(6) {
+        if bytes <= 2000, spec.leftovers == spec.absentLeftovers, spec.port == nil, self.oneIn(6) {
             var container = JobContainer(image: "localhost/app:1")
             container.command = self.command(bytes, limit: 100)
             container.volumes = [.init(source: "/srv/a", destination: "/a", options: ["ro"])]

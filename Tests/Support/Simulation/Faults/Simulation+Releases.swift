@@ -6,6 +6,10 @@ import HoldfastRecords
 extension Simulation {
     mutating func drawReleaseChanges() {
         guard self.laterRelease != nil, self.plan != .faultFree else { return }
+        for key in self.keys
+        where self.chosen(key)?.job.map({ LaterRelease.hasLostField($0.spec) }) == true {
+            self.checker.fail(.linearizable, "the definition of \(key) has lost an unknown field")
+        }
         if self.occurs(30) {
             self.laterRelease?.requiredShare = self.random.pick([0, 0.05, 0.3, 0.8])
         }

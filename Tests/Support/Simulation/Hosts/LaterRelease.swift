@@ -26,6 +26,22 @@ struct LaterRelease: Sendable {
         (self.settings, self.random) = (settings, SeededRandom(seed: settings.seed ^ 0x1A7E2))
     }
 
+    // MARK: Definitions
+
+    /// Adds an ignorable field to a definition, and a description that says so.
+    static func addField(to spec: inout JobSpec) {
+        var reader = ByteReader(Self.ignorable)
+        guard let fields = try? reader.finishWithUnknownFields() else {
+            preconditionFailure("the field is ignorable")
+        }
+        spec.unknownFields = fields
+        spec.summary = "later"
+    }
+
+    static func hasLostField(_ spec: JobSpec) -> Bool {
+        spec.summary == "later" && spec.unknownFields == UnknownFields()
+    }
+
     // MARK: What enters an older agent
 
     func extend(_ event: NodeEvent) -> NodeEvent {

@@ -129,7 +129,10 @@ extension Simulation {
             if lineage.replaced == 0, lineage.release != self.sets.done[key]?.release {
                 self.sets.done[key] = nil
             }
-            if record.lastOutcome?.status == .succeeded, record.isComplete {
+            let hasSucceeded = record.lastOutcome?.status == .succeeded && record.isComplete
+            let wasLost =
+                record.lastOutcome?.status == .interrupted && record.idleReason == .finished
+            if hasSucceeded || wasLost {
                 self.sets.done[key] = (job.spec.command, lineage.release)
             }
         }

@@ -90,6 +90,11 @@ extension Simulation {
             spec.start = .automatic
             spec.restart = RestartPolicy()
             spec.schedule = self.drawSchedule()
+            spec.leftovers = .wait
+        }
+        if spec.runsOnce { spec.restart.limit = nil }
+        if self.laterRelease != nil, self.uniqueCounter.isMultiple(of: 2) {
+            LaterRelease.addField(to: &spec)
         }
         return spec
     }

@@ -34,7 +34,7 @@ struct SetWorkload: Sendable {
     var releases: [UInt64: Release] = [:]
     var committedDirectories: Set<String> = []
     var checkedRows: Set<UInt64> = []
-    /// The work that each migration has done, with the deployment that had installed it.
+    /// The work that each migration has done or may have done, with the deployment that had installed it.
     var done: [Key: (work: [String], release: UInt64)] = [:]
     var hasFeed = false
     /// Whether an `undo` has put a worker into a directory that the shop has left, so that no set relates them.
