@@ -396,6 +396,18 @@ struct TidyTests {
         }
     }
 
+    @Test("Only the parser and `JobSpec.kind` tell the kind of a job from its fields")
+    func kindOfJob() throws {
+        let pattern =
+            /[sS]pec\??\.(schedule|queue|task|maxInstances|templateGeneration|plan\.attachSecret) [!=]= nil/
+        #expect("if job?.spec.queue != nil {".contains(pattern))
+        for file in try SourceFile.all(in: "Sources") where !file.path.contains("/JobParser") {
+            for (number, line) in file.code(with: "= nil") where line.contains(pattern) {
+                Issue.record("\(file.path):\(number): use its kind")
+            }
+        }
+    }
+
     @Test("Every source file has fewer than 699 lines")
     func fileLength() throws {
         for file in try SourceFile.all(in: "Sources") {

@@ -18,7 +18,7 @@ struct ClusterAlertsTests {
             cluster_alerts: {after: 30s}
             """)
         let (key, spec) = try #require(jobs.first.map { ($0.key, $0.spec) })
-        #expect(key == ClusterAlerts.key && !spec.hasOwnProcess && spec.user == "ops")
+        #expect(key == ClusterAlerts.key && !spec.kind.hasOwnProcess && spec.user == "ops")
         #expect(spec.alertHooks.onFailure == ["/page"] && spec.alertHooks.expectedEvery == nil)
         #expect(spec.alertHooks.clusterDelay == .seconds(30) && spec.isStorable)
         #expect(try JobDocument(spec).spec(of: key) == spec)

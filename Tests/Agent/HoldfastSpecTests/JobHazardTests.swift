@@ -26,6 +26,8 @@ struct JobHazardTests {
             ("a: {shell: a, stop: {command: [systemctl, start, b]}}", ["a stop"]),
             ("a: {shell: a, health: {command: [ssh, db, ping]}}", []),
             ("a: {shell: su - app -c work}", []),
+            ("a: {shell: a, env: {HOLDFAST_ALERT_TEXT: b}}", ["a env"]),
+            ("a: {shell: a, env: {HOLDFAST_OLD: b}}", ["a env"]),
             (
                 "a: {shell: a, runtime_directory: r}, b: {shell: b, runtime_directory: [s, r/b]}",
                 ["a runtime_directory", "b runtime_directory"]

@@ -173,7 +173,7 @@ private struct RandomJobGenerator {
         if self.next(4) > 0 { self.addSupervision(to: &job) }
         job.refusesOutsideWork = self.next(2) == 0
         job.checks = job.applicableChecks.intersection(LaunchChecks(rawValue: UInt8(self.next(8))))
-        if job.runsOnce { job.restart.limit = nil }
+        if job.kind == .oneTime { job.restart.limit = nil }
         return job
     }
 

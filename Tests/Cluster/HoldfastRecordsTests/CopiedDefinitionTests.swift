@@ -59,6 +59,7 @@ struct CopiedDefinitionTests {
             command: ["a"], directory: "/copied", restart: RestartPolicy(condition: .onFailure))
         #expect(try self.run(spec).job?.spec == spec)
         spec.environment = ["ID", "TEXT"].map { .init(name: "HOLDFAST_ALERT_" + $0, value: "a") }
+        spec.hook = .alert
         #expect(try self.run(spec, code: 1).job?.spec == spec)
         let rest = try #require(self.run(spec).job?.spec)
         #expect(rest.directory == nil && rest.environment == spec.environment)

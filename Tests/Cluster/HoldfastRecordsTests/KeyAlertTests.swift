@@ -166,12 +166,15 @@ struct KeyAlertTests {
     @Test("C14: A second request for a delivered alert does not run it again")
     func deliveryRunsOnce() {
         func delivery(_ id: String, _ text: String) -> JobSpec {
-            JobSpec(
+            var spec = JobSpec(
                 command: ["/page"],
                 environment: [
                     EnvironmentVariable(name: "HOLDFAST_ALERT_ID", value: id),
                     EnvironmentVariable(name: AlertJobRules.textVariable, value: text),
                 ])
+            spec.restart.condition = .onFailure
+            spec.hook = .alert
+            return spec
         }
         let delivered = Fixture.defined {
             $0.job?.spec = delivery("alerts/1", "with logs")

@@ -224,7 +224,7 @@ struct SystemdImportTests {
                 "setup.service": start + "\nType=oneshot\n[Install]\nRequiredBy=web.service",
             ])
         #expect(try fixture.job("web").dependencies.map(\.text) == ["db", "setup"])
-        #expect(try fixture.job("db").dependencies == [] && fixture.job("db").isService)
+        #expect(try fixture.job("db").dependencies == [] && fixture.job("db").kind == .service)
         for text in ["form a cycle", "start in any order", "ran at every boot"] {
             #expect(fixture.text.contains(text), "\(fixture.text)")
         }

@@ -166,6 +166,7 @@ struct AlertHookJobBuilder {
             restart: RestartPolicy(
                 condition: .onFailure, delay: .seconds(10), maximumDelay: .seconds(600),
                 limit: .init(count: 20, within: .seconds(86_400))))
+        job.hook = .alert
         job.role = spec.role
         job.plan.hasContainerVariables = spec.container != nil
         job.needsListedAccount = spec.needsListedAccount && job.user != nil
@@ -189,7 +190,8 @@ struct AlertHookJobBuilder {
         let (updates, first) = (message.updates, message.updates[0])
         var subject = first.key.text
         if updates.count > 1 {
-            subject = "\(updates.count) \(first.spec.isClusterAlerts ? "cluster problems" : "jobs")"
+            subject =
+                "\(updates.count) \(first.spec.kind == .clusterAlerts ? "cluster problems" : "jobs")"
         } else if let count = first.state.tasks?.count, count > 1 {
             subject += " (\(count) tasks)"
         }
@@ -221,12 +223,12 @@ struct AlertHookJobBuilder {
             if rest > 0 { text += "\(update.key): … and \(rest) more tasks\n" }
         }
         if message.isTest { return text }
-        if updates[0].spec.isClusterAlerts {
+        if updates[0].spec.kind == .clusterAlerts {
             return text + "\nFor details, run:\n    holdfast status\n    holdfast alert list\n"
         }
         let (key, state) = (updates[0].key, updates[0].state)
         if state.isDeleted == true { return text }
-        if updates[0].spec.queue != nil {
+        if updates[0].spec.kind == .queue {
             return text + "\nFor details, run:\n    holdfast queue list \(shell: key) --failed\n"
         }
         text += "\nFor details, run:\n    holdfast show \(shell: key)\n"

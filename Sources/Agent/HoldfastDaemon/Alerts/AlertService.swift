@@ -87,9 +87,11 @@ final class AlertService {
     {
         let open = job.state.flatMap { $0.isOver ? nil : $0 }
         // The stored reason of a queue names a task, which not every user may see.
-        let stored = open.map { job.spec.queue == nil ? $0.reason : "a task has failed or is held" }
+        let stored = open.map {
+            job.spec.kind == .queue ? "a task has failed or is held" : $0.reason
+        }
         // The time of a report must not appear beside a later reason that was never reported.
-        let reported = job.spec.hasOwnProcess ? stored : nil
+        let reported = job.spec.kind.hasOwnProcess ? stored : nil
         guard let reason = reported ?? job.alert?.text ?? stored else { return nil }
         var state: AlertDocument.State = open == nil ? .pending : .firing
         if job.isMuted(at: time) { state = job.isPaused ? .paused : .silenced }

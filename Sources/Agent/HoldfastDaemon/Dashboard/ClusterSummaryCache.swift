@@ -62,20 +62,23 @@ final class ClusterSummaryCache {
         let cache = builder.cache
         let keys = sorted.compactMap { key -> JobSummary? in
             guard let record = cache.keys[key]?.record, record.isListed(key) else { return nil }
-            // Each access copies the specification.
-            let spec = record.job?.spec
+            let kind: JobSummary.Kind
+            switch record.kind {
             // The runs of a queue's slots are shown as tasks.
-            guard spec?.task == nil else { return nil }
-            let kind: JobSummary.Kind =
-                record.lock != nil
-                ? .lock : spec?.queue != nil ? .queue : spec?.schedule != nil ? .schedule : .service
+            case .task: return nil
+            case .queue: kind = .queue
+            case .scheduled: kind = .schedule
+            case nil, .service, .oneTime, .untilSuccess, .template, .templateKey, .attached, .hook,
+                .clusterAlerts:
+                kind = record.lock == nil ? .service : .lock
+            }
             let holder = record.holder.flatMap { cache.isClosed($0.session) ? nil : $0 }
             return JobSummary(
                 key: key, kind: kind,
                 state: KeyDocument.State(
                     phase: builder.phase(key, record),
                     hasFailure: builder.failure(key, record) != nil),
-                host: holder?.session.host, description: spec?.summary)
+                host: holder?.session.host, description: record.job?.spec.summary)
         }
         let deletedQueues = cache.tasks.filter { !$1.isDone && !cache.queueKeys.contains($0) }
         return DashboardPage.Cluster(

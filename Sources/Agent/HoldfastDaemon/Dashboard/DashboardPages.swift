@@ -115,7 +115,7 @@ final class DashboardPages {
                 let job = self.node.cache.keys[key]?.record.job
                 let isRun = event.kind == .started || event.kind == .ended
                 return ReservedKeyPrefixes.contains(key.text)
-                    || isRun && (job == nil || job?.spec.schedule != nil)
+                    || isRun && (job == nil || job?.kind == .scheduled)
             } ?? false
         default: false
         }
@@ -204,8 +204,8 @@ final class DashboardPages {
         if record?.lock != nil {
             return self.locks(request.showing(DashboardURL("locks", ["q": key.text])))
         }
-        if record?.job?.spec.queue != nil { return try self.queue(request) }
-        guard let record, record.isInUse, record.task == nil else {
+        if record?.kind == .queue { return try self.queue(request) }
+        guard let record, record.isInUse, record.kind != .task else {
             // A released lock or a deleted job has only its events.
             guard !self.recentEvents(of: key, request).isEmpty else {
                 throw self.context.unknownKey(key)

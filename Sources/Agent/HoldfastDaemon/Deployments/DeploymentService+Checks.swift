@@ -117,7 +117,7 @@ extension DeploymentService {
         let dependencies = Set(jobs.flatMap(\.1.dependencies))
         let installers = jobs.filter { key, spec in
             let record = cache.keys[key]?.record
-            return spec.isMigration(hasDependent: dependencies.contains(key))
+            return spec.kind.isMigration(hasDependent: dependencies.contains(key))
                 && (record?.isComplete != true || record?.job?.spec.hasSameWork(as: spec) != true)
         }.map(\.0)
         var asked: [(key: Key, spec: JobSpec, old: JobSpec?)] = []

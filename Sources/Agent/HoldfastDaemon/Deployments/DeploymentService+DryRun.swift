@@ -59,7 +59,7 @@ extension DeploymentService {
     ) throws(APIFailure) {
         guard !redaction.seesSecrets else { return }
         let oneTime = plan.leftovers.map(\.key).filter {
-            plan.records[$0]?.job?.spec.isOneTime == true
+            plan.records[$0]?.kind?.isDoneAfterSuccess == true
         }
         for key in batch.jobs.map(\.key) + (plan.creates ? oneTime : []) {
             guard let job = plan.records[key]?.job, !redaction.owns(jobOf: job.spec.user) else {
@@ -136,7 +136,8 @@ extension DeploymentService {
         } else if record.job?.isTransient == true {
             job.notes.append("the file takes over this job from 'holdfast run'")
         }
-        if let old, record.mayHaveDoneWork, spec.isOneTime, !old.hasSameWork(as: spec) {
+        if let old, record.mayHaveDoneWork, spec.kind.isDoneAfterSuccess, !old.hasSameWork(as: spec)
+        {
             job.notes.append("its work changes, so it runs again")
         }
         if case .command = spec.reload, old?.needsRunner == false, !isRestarted,

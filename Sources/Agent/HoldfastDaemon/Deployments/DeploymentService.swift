@@ -248,7 +248,7 @@ final class DeploymentService {
                 guard let record = self.node.cache.keys[key]?.record, let job = record.job else {
                     continue
                 }
-                if job.spec.plan.attachSecret != nil {
+                if job.kind == .attached {
                     return completion(.needsClient("restart", key))
                 }
                 if record.runsMigration(), !job.isTransient {

@@ -164,10 +164,10 @@ extension APIServiceContext {
                 || cache.failure(of: obstacle.key, record, candidates, at: now) != nil
         }
         for (key, spec) in changed
-        where cache.keys[key]?.record.holder != nil && spec.schedule == nil {
+        where cache.keys[key]?.record.holder != nil && spec.kind != .scheduled {
             let summary = "cannot apply job '\(key)'"
             let unrun = spec.dependencies.first {
-                newSpecs[$0]?.schedule != nil && cache.keys[$0]?.record.hasEverSucceeded != true
+                newSpecs[$0]?.kind == .scheduled && cache.keys[$0]?.record.hasEverSucceeded != true
             }
             if let other = unrun {
                 let name = TerminalSanitizer.shellQuote(other.text)

@@ -10,7 +10,7 @@ extension ClusterCache {
     /// Adds the cause of a failed launch, or the command that lists a queue's failed tasks, to an alert.
     func explain(_ alert: KeyAlert, of key: Key, _ record: KeyRecord) -> KeyAlert {
         var alert = alert
-        if record.job?.spec.queue != nil {
+        if record.kind == .queue {
             return alert.withListHint(for: key)
         } else if let last = record.lastOutcome, last.token == alert.token,
             case .launchFailed(let step, let number) = last.termination

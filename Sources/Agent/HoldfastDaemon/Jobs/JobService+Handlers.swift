@@ -153,24 +153,25 @@ extension JobService {
                 job.role = role
                 job.settleSequenceKind(isFree: isFree)
                 if body.fields[JobField.restart.rawValue].map(Self.hasPolicy) != true,
-                    job.hasOwnProcess
+                    job.kind.hasOwnProcess
                 {
                     job.restart.condition = .onFailure
                 }
-                guard job.maxInstances == nil else {
+                guard job.kind != .template else {
                     throw APIFailure.invalidBody(
                         "max_instances", "a template must be applied with PUT /v1/jobs")
                 }
-                guard job.hasOwnProcess || !requiresReady else {
+                guard job.kind.hasOwnProcess || !requiresReady else {
                     throw APIFailure.invalidBody(
-                        job.queue == nil ? "cluster_alerts" : "queue", "such a job has no process")
+                        job.kind == .queue ? "queue" : "cluster_alerts", "such a job has no process"
+                    )
                 }
-                guard job.schedule == nil else {
+                guard job.kind != .scheduled else {
                     throw APIFailure.invalidBody(
                         "schedule", "a scheduled job must be applied with PUT /v1/jobs")
                 }
                 if let owner {
-                    guard job.restart.condition == .never, job.container == nil, job.queue == nil
+                    guard job.restart.condition == .never, job.container == nil, job.kind != .queue
                     else {
                         throw APIFailure.invalidQuery(
                             "'attach' requires 'restart: never', and no 'container' or 'queue'")

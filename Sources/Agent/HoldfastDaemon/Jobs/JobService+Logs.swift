@@ -74,7 +74,7 @@ extension JobService {
                             + "the lock")))
             return {}
         }
-        guard record.job?.spec.queue == nil else {
+        guard record.kind != .queue else {
             subscriber(.ended(Self.queueError("cannot read the log of", key)))
             return {}
         }

@@ -119,19 +119,18 @@ extension JobService {
         guard let job = record.job else { return .unknownKey(key) }
         let start = "run 'holdfast start \(shell: key)' first"
         let place = "set 'hosts.prefer' or 'hosts.require' to choose its host"
-        if job.spec.isClusterAlerts {
+        switch job.kind {
+        case .clusterAlerts:
             return Self.moveError(key, why: "it has no process of its own", next: place)
-        }
-        if record.isTemplate || record.isTemplateKey {
+        case .template, .templateKey:
             return Self.moveError(
                 key, why: "a template places each key when it starts", next: place)
-        }
-        if job.spec.queue != nil || record.task != nil {
+        case .queue, .task:
             return Self.moveError(key, why: "a queue places each of its tasks", next: place)
-        }
-        if record.isScheduled {
+        case .scheduled:
             return Self.moveError(
                 key, why: "it is a scheduled job, whose host is chosen at each tick", next: place)
+        case .service, .oneTime, .untilSuccess, .attached, .hook: break
         }
         if job.spec.restart.condition == .never {
             return Self.moveError(

@@ -265,7 +265,7 @@ final class JobService {
             if let lock = record?.lock {
                 return completion(.failure(.isLock("cannot list the runs of '\(key)'", key, lock)))
             }
-            if record?.job?.spec.queue != nil {
+            if record?.kind == .queue {
                 return completion(.failure(Self.queueError("cannot list the runs of", key)))
             }
             guard record?.isInUse == true || record?.schedule != nil || !self.node.isCacheComplete
@@ -518,14 +518,14 @@ final class JobService {
             self.waiters.wait(
                 for: key, within: wait, until: isDone, response.currentRecord, completion,
                 then: next)
-        case .refused(.declared, let record) where record?.task != nil:
+        case .refused(.declared, let record) where record?.kind == .task:
             completion(
                 .failure(
                     APIFailure(
                         status: 409, summary: "cannot \(verb) '\(key)'",
                         why: "this job is managed by a queue and runs its tasks",
                         next: "see 'holdfast queue --help'; nothing was changed", exit: .badData)))
-        case .refused(.declared, let record) where record?.job?.spec.plan.attachSecret != nil:
+        case .refused(.declared, let record) where record?.kind == .attached:
             completion(.failure(.needsClient(verb, key)))
         case .refused(.deploying, let record):
             completion(.failure(.deploying("cannot \(verb) '\(key)'", key, record?.fence ?? 0)))

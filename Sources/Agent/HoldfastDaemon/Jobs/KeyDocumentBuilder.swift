@@ -72,9 +72,7 @@ struct KeyDocumentBuilder {
             record.job?.revision?.number, record.job?.revision?.set
         )
         if record.job?.spec.role == .operator { document.role = "operator" }
-        if record.job?.spec.queue != nil
-            || !record.isInUse && self.cache.tasks[key]?.isDone == false
-        {
+        if record.kind == .queue || (!record.isInUse && self.cache.tasks[key]?.isDone == false) {
             (document.tasks, document.last) = (self.queue(key, record), nil)
         }
         if record.isTemplate || record.job == nil && self.cache.stoppingKeyCount(of: key) > 0 {
@@ -124,7 +122,7 @@ struct KeyDocumentBuilder {
         document.description = record.job?.spec.summary
         document.readyTimeoutSeconds = record.job?.spec.readinessLimit?.inSeconds
         document.timeZone = record.job?.spec.schedule?.zone
-        if record.task != nil { document.last = nil }
+        if record.kind == .task { document.last = nil }
         if let lock = record.lock { self.describe(lock, in: &document) }
         if let holder = record.holder, !self.cache.isClosed(holder.session) {
             document.host = holder.session.host.text
@@ -241,7 +239,7 @@ struct KeyDocumentBuilder {
     /// Such a run does not fail, but it may have lost data. It is reported while the job stays
     /// stopped, and otherwise for a limited time.
     func warning(_ record: KeyRecord) -> String? {
-        guard let job = record.job, record.task == nil, let last = record.lastOutcome,
+        guard let job = record.job, record.kind != .task, let last = record.lastOutcome,
             last.details.wasKilledAfterGrace, last.cause != .spontaneous, last.status != .failed
         else { return nil }
         let time = self.cache.clusterTime(at: self.now)
@@ -335,7 +333,7 @@ struct KeyDocumentBuilder {
         else {
             return self.phaseAndReason(key, record, nil, nil).0
         }
-        if record.job?.spec.hasOwnProcess == false { return .scheduled }
+        if record.kind?.hasOwnProcess == false { return .scheduled }
         if let left = self.remainingBackoff(key, record), left > .zero { return .backoff }
         return self.waitsForTick(record) ? .scheduled : .pending
     }
@@ -390,7 +388,7 @@ struct KeyDocumentBuilder {
         case .none: guard job.isWanted else { return nil }
         }
         let isPaused = record.isPaused(at: self.cache.clusterTime(at: self.now))
-        guard job.spec.hasOwnProcess else { return isPaused ? .paused : nil }
+        guard job.kind.hasOwnProcess else { return isPaused ? .paused : nil }
         if let left = self.remainingBackoff(key, record), left > .zero { return .backoff }
         let hasDependency = self.cache.unmetDependency(of: key, record, at: self.time) != nil
         guard self.waitsForTick(record) else {
@@ -440,7 +438,7 @@ struct KeyDocumentBuilder {
                 + [cause == .noMatchingHost ? self.cache.noHostReason(job.spec.placement) : nil]
             let text = parts.compactMap(\.self).joined(separator: "; ")
             return (waiting, text.isEmpty ? "the schedule has no more ticks" : text)
-        case .held where job.spec.hasOwnProcess, .paused where job.spec.hasOwnProcess:
+        case .held where job.kind.hasOwnProcess, .paused where job.kind.hasOwnProcess:
             return (.scheduled, timer?.statusNote)
         case .held, .paused, .unknown, nil: break
         }
@@ -448,7 +446,7 @@ struct KeyDocumentBuilder {
         guard job.isWanted else {
             return (.stopped, job.canStartOnDemand ? "starts on demand" : nil)
         }
-        if job.spec.isClusterAlerts { return (.scheduled, "reports cluster problems") }
+        if job.kind == .clusterAlerts { return (.scheduled, "reports cluster problems") }
         let tasks = self.queue(key, record)
         // A non-voter does not know all tasks.
         guard self.cache.configuration?.voter(self.host) != nil else {
@@ -544,7 +542,7 @@ extension KeyRecord {
     /// Returns whether lists and counts include this record as a job, queue or lock.
     func isListed(_ key: Key) -> Bool {
         (self.isInUse || self.awaitsCreation) && !self.isIdleSlot && !self.isTemplateKey
-            && self.job?.spec.isClusterAlerts != true
+            && self.kind != .clusterAlerts
             && (self.lock != nil || !ReservedKeyPrefixes.isAlertDelivery(key.text))
     }
 }
@@ -563,11 +561,14 @@ extension KeyRecord {
         guard let text = self.holder?.statusText, text.hasSuffix(advice), let job = self.job else {
             return self.holder?.statusText
         }
-        if AlertJobRules.matches(job.spec) {
+        switch job.kind {
+        case .hook(.alert):
             return text.dropLast(advice.count)
                 + "they are stopped after \(DurationFormat.format(AlertJobRules.timeout))"
+        case .task, .queue: return text + ", in the queue's definition"
+        case .service, .oneTime, .untilSuccess, .scheduled, .template, .templateKey, .attached,
+            .hook(.renumbering), .clusterAlerts:
+            return job.isTransient ? text + ", or pass '--leftovers stop'" : text
         }
-        if job.spec.task != nil { return text + ", in the queue's definition" }
-        return job.isTransient ? text + ", or pass '--leftovers stop'" : text
     }
 }

@@ -36,7 +36,7 @@ struct KeyStatus {
         switch self.phase {
         case .running, .locked, .failed, .finished: true
         case .scheduled, .pending, .backoff:
-            self.record?.job?.spec.hasOwnProcess == false && self.record?.isTemplate != true
+            self.record?.kind?.needsCommand == false
         case .unknown, .stopped, .starting, .frozen, .stopping: false
         }
     }

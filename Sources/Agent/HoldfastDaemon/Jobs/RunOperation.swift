@@ -35,8 +35,8 @@ struct RunOperation {
     /// A declared job or a stored template wins over `job`. The reply shows the end of a run only if
     /// this request has started it.
     func run(_ job: JobSpec) {
-        let isAttached = job.plan.attachSecret != nil
-        guard job.hasOwnProcess, !isAttached || self.key.storedTemplate != nil else {
+        let isAttached = job.kind == .attached
+        guard job.kind.hasOwnProcess, !isAttached || self.key.storedTemplate != nil else {
             return self.declare(job, over: self.node.cache.keys[self.key]?.record.job)
         }
         self.context.readWithTemplate(self.key) { response in
@@ -95,7 +95,7 @@ struct RunOperation {
     /// Waits until the job is ready, and starts it again if the run of another request has ended.
     private func awaitRun(of job: JobSpec, _ record: KeyRecord?, isOwn: Bool) {
         self.wait(from: record, until: { $0.isReady || $0.hasEnded }) { status in
-            let mayStartAgain = !isOwn && job.plan.attachSecret == nil
+            let mayStartAgain = !isOwn && job.kind != .attached
             if status.isReady || self.remainingTime <= .zero || status.hasEnded && !mayStartAgain {
                 self.finish(status, isReady: status.isReady)
             } else if status.hasEnded {
@@ -180,7 +180,7 @@ struct RunOperation {
                 "the name belongs to the template '\(key.template ?? key)'",
                 "use 'holdfast connect' with one of its keys")
         }
-        if record.job?.spec.queue != nil || record.task != nil {
+        if record.kind == .queue || record.kind == .task {
             return conflict("the name is in use by a queue", "use 'holdfast queue add'")
         }
         return conflict(

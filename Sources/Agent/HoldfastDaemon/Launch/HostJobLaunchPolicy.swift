@@ -116,7 +116,7 @@ package struct HostJobLaunchPolicy: Sendable {
                 account.userID == self.agentUserID && account.userID != 0
                 ? Self.agentUserText(account) : try self.privilege(of: account)
             if let privilege {
-                let remedy = spec.task == nil ? "'user' or 'group'" : "queue"
+                let remedy = spec.kind == .task ? "queue" : "'user' or 'group'"
                 return OperatorRefusal(why: privilege, remedy: "choose another \(remedy)")
             }
             if account.hasForeignGroup {

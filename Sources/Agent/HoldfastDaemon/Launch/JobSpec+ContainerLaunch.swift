@@ -43,7 +43,7 @@ extension JobSpec {
         job.container = nil
         (job.plan.ready, job.plan.hasContainerVariables) = (ready, true)
         // A task's command takes the place of the placeholder.
-        let command = self.task == nil ? container.command : self.command
+        let command = self.kind == .task ? self.command : container.command
         job.command =
             [try Self.runnerPath(), "container"] + options + self.portOptions(for: container)
             + ["--", container.image] + ShellMainProcess(command).command

@@ -165,7 +165,8 @@ package final class LaunchSpecBuilder {
             if spec.role == .operator,
                 let refusal = try policy.operatorRefusal(of: spec, as: account)
             {
-                let action = spec.task == nil ? "apply the job" : "apply the queue and add the task"
+                let action =
+                    spec.kind == .task ? "apply the queue and add the task" : "apply the job"
                 throw LaunchPreparationError(
                     reason: "\(refusal.why); "
                         + "\(refusal.remedy), or have an administrator \(action)",
@@ -214,8 +215,10 @@ package final class LaunchSpecBuilder {
                 plan.sharesAccount = plan.refusesUnclearVariables && policy.isShared(account)
                 order.plan = plan.bytes
             }
-            order.stdinEntryIndex = environment.firstIndex { $0.name == AlertJobRules.textVariable }
-                .flatMap { UInt16(exactly: $0) }
+            if spec.kind == .hook(.alert) {
+                let index = environment.firstIndex { $0.name == AlertJobRules.textVariable }
+                order.stdinEntryIndex = index.flatMap { UInt16(exactly: $0) }
+            }
             guard order.environment.allSatisfy(order.programRules.permits) else {
                 throw LaunchPreparationError(
                     reason:

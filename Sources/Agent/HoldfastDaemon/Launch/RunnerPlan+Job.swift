@@ -47,7 +47,7 @@ extension RunnerPlan {
         }
         self.proxyUserID = geteuid()
         self.hasProxyHeader = spec.port?.hasProxyHeader == true
-        self.isService = !spec.runsToEnd
+        self.isService = !spec.kind.runsToEnd
         self.mayFinish = spec.restart.condition != .always
         self.isDaemon = spec.isDaemon
         if case .command = spec.reload { self.hasReloadCommand = true }

@@ -53,7 +53,7 @@ package struct JobMetrics: Sendable {
         self.omittedCount = max(0, failed.count + others.count - limit)
         self.jobs = (failed + others).prefix(limit).enumerated().map { index, key in
             var job = Job(key: key.text, hasFailed: index < failed.count)
-            guard let record = builder.cache.keys[key]?.record, record.job?.spec.queue == nil else {
+            guard let record = builder.cache.keys[key]?.record, record.kind != .queue else {
                 let tasks = builder.cache.tasks[key] ?? TaskIndex()
                 job.taskCounts = [
                     .pending: tasks.pendingCount, .running: tasks.busySlotCount,
@@ -73,10 +73,13 @@ package struct JobMetrics: Sendable {
 
     /// Returns `false` for locks and for one-off tasks, whose names would each leave a new series.
     private static func isMeasured(_ key: Key, _ record: KeyRecord) -> Bool {
-        guard let job = record.job, !ReservedKeyPrefixes.contains(key.text),
-            !job.spec.isClusterAlerts, !record.isTemplateKey
-        else { return false }
-        return !job.isTransient || job.spec.restart.condition != .never
+        guard let job = record.job, !ReservedKeyPrefixes.contains(key.text) else { return false }
+        switch job.kind {
+        case .clusterAlerts, .templateKey: return false
+        case .service, .oneTime, .untilSuccess, .scheduled, .queue, .task, .template, .attached,
+            .hook:
+            return !job.isTransient || job.spec.restart.condition != .never
+        }
     }
 }
 

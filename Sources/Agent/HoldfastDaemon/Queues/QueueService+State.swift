@@ -139,7 +139,7 @@ extension QueueService {
                 switch response {
                 case .changed, .refused(.already, _):
                     let record = response.currentRecord
-                    guard record?.job?.spec.queue != nil else {
+                    guard record?.kind == .queue else {
                         return completion(.failure(self.unknownQueue(queue)))
                     }
                     completion(.success(self.context.documentBuilder.queue(queue, record)))

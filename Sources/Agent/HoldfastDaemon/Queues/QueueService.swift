@@ -221,16 +221,19 @@ final class QueueService {
         }
     }
 
-    /// Returns an error if a task visibly hands work to a daemon and may not, or has a wrong script.
+    /// Returns an error if a task visibly hands work to a daemon and may not, or has a wrong script or variable.
     private static func commandFailure(of task: QueuedTask, in spec: JobSpec, _ queue: Key)
         -> APIFailure?
     {
         let job = task.job(in: spec)
-        let handoff =
-            job.refusesOutsideWork ? DaemonDelegatingCommand.find(inJob: job.command) : nil
+        // The queue's own settings were checked when it was declared.
+        var own = task.job(in: JobSpec(command: []))
+        own.command = job.command
+        own.refusesOutsideWork = job.refusesOutsideWork
+        let hazard = JobHazard.outsideWork(of: queue, own) ?? JobHazard.hookVariable(of: queue, own)
         let finding = spec.isLiteral ? nil : ShellScriptProblem(in: job.command, isSet: job.maySet)
         guard
-            let (problem, remedy) = handoff.map({ ($0.problem, $0.remedy) })
+            let (problem, remedy) = hazard.map({ ($0.problem, $0.remedy) })
                 ?? finding.map({ ("the script " + $0.problem, $0.remedy) })
         else { return nil }
         return APIFailure(
@@ -532,7 +535,7 @@ extension KeyAlert {
 }
 
 extension KeyRecord {
-    fileprivate var queueSpec: JobSpec? { self.job?.spec.queue == nil ? nil : self.job?.spec }
+    fileprivate var queueSpec: JobSpec? { self.kind == .queue ? self.job?.spec : nil }
 }
 
 extension QueuedTask {

@@ -17,7 +17,7 @@ extension APIServiceContext {
     {
         for (key, job) in jobs {
             var why = job.rejectionReason(for: key)
-            if job.queue == nil, self.node.cache.tasks[key]?.isDone == false {
+            if job.kind != .queue, self.node.cache.tasks[key]?.isDone == false {
                 why = "a queue with this name still has tasks"
             }
             if let failure = self.templateConflict(of: key, job) { return failure }
@@ -50,7 +50,7 @@ extension APIServiceContext {
         guard let name = key.template else { return nil }
         let (cache, why, target): (ClusterCache, String, Key)
         cache = self.node.cache
-        if job.maxInstances != nil {
+        if job.kind == .template {
             guard let other = cache.index.pools[name]?.all.first(where: { $0 != name }) else {
                 return nil
             }

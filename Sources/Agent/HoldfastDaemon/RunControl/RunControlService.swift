@@ -167,13 +167,13 @@ final class RunControlService {
                 summary, key, lock,
                 next: "find the lock's holder with 'holdfast whereis \(shell: key)'")
         }
-        if record.job?.spec.queue != nil {
+        if record.kind == .queue {
             return APIFailure(
                 status: 409, summary: summary, why: "'\(key)' is a queue, not a job",
                 next: "see 'holdfast queue --help'", exit: .badData)
         }
         if record.isTemplate { return .isTemplate(summary, key) }
-        if record.job?.spec.isClusterAlerts == true {
+        if record.kind == .clusterAlerts {
             return APIFailure(
                 status: 409, summary: summary, why: "it has no process of its own",
                 next: "see 'holdfast alert --help'", exit: .badData)

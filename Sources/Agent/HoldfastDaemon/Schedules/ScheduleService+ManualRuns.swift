@@ -73,7 +73,7 @@ extension ScheduleTickDocumentBuilder {
     fileprivate func manualRun(at time: String?, arguments: [String], as role: JobRole)
         throws(APIFailure) -> ManualRun
     {
-        guard let spec = self.record.job?.spec, spec.schedule != nil else {
+        guard let spec = self.record.job?.spec, spec.kind == .scheduled else {
             throw ScheduleService.notScheduled(self.key)
         }
         guard arguments.isEmpty || spec.adding(arguments) != nil else {

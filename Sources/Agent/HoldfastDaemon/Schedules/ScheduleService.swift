@@ -196,7 +196,7 @@ final class ScheduleService {
                 completion(.failure(failure))
             case .refused(_, let record) where record?.lock != nil:
                 completion(.failure(.isLock("cannot \(verb) '\(key)'", key, record?.lock)))
-            case .refused(_, let record) where record?.job?.spec.queue != nil:
+            case .refused(_, let record) where record?.kind == .queue:
                 let failure = APIFailure(
                     status: 409, summary: "cannot \(verb) '\(key)'",
                     why: "'\(key)' is a queue, not a scheduled job",

@@ -184,7 +184,7 @@ final class HostSequenceNumberController {
         }
         switch run.number.onRenumber {
         // A scheduled run exits by itself, and the next tick gets the new number.
-        case .restart where run.spec.schedule != nil: finish(true)
+        case .restart where run.spec.kind == .scheduled: finish(true)
         case .restart:
             self.node.request(.change(run.key, .automatic(.restart))) { finish($0.isChosen) }
         // A run may not have installed its signal handler before it is ready.
@@ -215,11 +215,12 @@ final class HostSequenceNumberController {
             command: command + ["\(old)", "\(new)"],
             environment: spec.environment + [
                 EnvironmentVariable(name: "HOLDFAST_NEW", value: "\(new)"),
-                EnvironmentVariable(name: JobSpec.renumberVariable, value: "\(old)"),
+                EnvironmentVariable(name: JobVariable.oldNumber, value: "\(old)"),
             ], directory: spec.directory, user: spec.user, group: spec.group,
             placement: Placement(require: [Label(name: "host", value: host.text)]),
             restart: RestartPolicy(condition: .onFailure), leftovers: .wait,
             attributes: spec.attributes)
+        job.hook = .renumbering
         job.role = spec.role
         job.plan.hasContainerVariables = spec.container != nil
         job.plan.environmentFiles = spec.plan.environmentFiles

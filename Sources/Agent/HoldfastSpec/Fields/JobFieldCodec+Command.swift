@@ -20,7 +20,7 @@ extension JobFieldCodec {
             },
             write: { spec, _ in
                 spec.container == nil && Self.shellScript(of: spec.command) == nil
-                    && (spec.hasOwnProcess || spec.maxInstances != nil || spec.taskProgram != nil)
+                    && (spec.kind.needsCommand || spec.taskProgram != nil)
                     ? .list(spec.command.map { .string($0) }) : nil
             },
             expandsInstance: true, overrides: [.command, .shell])

@@ -151,7 +151,7 @@ extension JobParser {
         guard let ready = spec.plan.ready, let position = self.fieldPositions[.ready] else {
             return
         }
-        if spec.queue != nil {
+        if spec.kind == .queue {
             spec.plan.ready = ready.timeout.map { ReadinessCheck(timeout: $0) }
             guard spec.plan.ready != ready, !self.inheritsFromDefaults(.ready) else { return }
             return diagnostics.report(

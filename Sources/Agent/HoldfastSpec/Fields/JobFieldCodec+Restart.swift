@@ -99,10 +99,10 @@ extension JobFieldCodec {
             ? nil : restart.moveAfter?.description ?? "never"
         defaults.moveAfter = restart.moveAfter
         var fields: [(String, YAMLNode?)] = []
-        if spec.schedule == nil, includeDefaults || restart != defaults {
+        if spec.kind != .scheduled, includeDefaults || restart != defaults {
             let limit = restart.limit.map { "\($0.count) in \(DurationFormat.format($0.within))" }
             fields = [
-                ("policy", spec.maxInstances == nil ? .plain(restart.condition.keyword) : nil),
+                ("policy", spec.kind == .template ? nil : .plain(restart.condition.keyword)),
                 ("delay", .duration(restart.delay)),
                 ("max_delay", .duration(restart.maximumDelay)),
                 ("limit", limit.map(YAMLNode.plain)),

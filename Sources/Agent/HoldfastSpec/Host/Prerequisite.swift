@@ -71,9 +71,7 @@ extension JobSpec {
             if self.container != nil { add(self.program(self.command), .command) }
             return uses
         }
-        if self.hasOwnProcess || self.maxInstances != nil
-            || self.taskProgram != nil && self.container == nil
-        {
+        if self.kind.needsCommand || (self.taskProgram != nil && self.container == nil) {
             add(self.program(self.command), .command)
             add(self.scriptProgram, .command)
         }
@@ -82,7 +80,9 @@ extension JobSpec {
             add(.file(file.path), .envFile)
         }
         for file in plan.environmentFiles
-        where (self.checks.contains(.environmentFile) || self.isClusterAlerts) && self.user == nil {
+        where (self.checks.contains(.environmentFile) || self.kind == .clusterAlerts)
+            && self.user == nil
+        {
             add(.sharedFile(file.path), .envFile)
         }
         for volume in self.container?.volumes ?? [] where !self.isInManagedDirectory(volume.source)

@@ -42,8 +42,8 @@ package struct DependencyGraph: Sendable {
 
         package init(_ spec: JobSpec) {
             self.init(
-                dependencies: spec.dependencies, isQueue: spec.queue != nil)
-            self.isScheduled = spec.schedule != nil
+                dependencies: spec.dependencies, isQueue: spec.kind == .queue)
+            self.isScheduled = spec.kind == .scheduled
             if case .job(let key) = spec.placement.companion { self.companion = key }
             self.needsSingleCompanion =
                 spec.mayFollowDependency && self.companion == nil

@@ -98,7 +98,7 @@ extension JobHazard {
                 "'MAILTO' sends no mail",
                 "to get mail after a failure, set 'on_failure' to: mail -s \"$HOLDFAST_ALERT_SUBJECT\" \"$MAILTO\""
             )
-        case "CRON_TZ" where spec.schedule != nil && spec.schedule?.zone != value:
+        case "CRON_TZ" where spec.kind == .scheduled && spec.schedule?.zone != value:
             return ("'CRON_TZ' does not affect the schedule", "set 'timezone' under 'schedule'")
         case _ where Self.referencesVariable(value):
             return (

@@ -33,7 +33,7 @@ package struct JobHazard: Hashable, Sendable {
         return jobs.flatMap { key, spec -> [JobHazard] in
             let loss =
                 Self.outsideWork(of: key, spec) ?? Self.lastingAddress(of: key, spec)
-                ?? users.conflict(of: key, spec)
+                ?? Self.hookVariable(of: key, spec) ?? users.conflict(of: key, spec)
             return (loss.map { [$0] } ?? []) + Self.scripts(of: key, spec)
                 + (areDeclared
                     ? Self.literalText(of: key, spec) + Self.schedule(of: key, spec) : [])
@@ -64,6 +64,19 @@ package struct JobHazard: Hashable, Sendable {
                 .filter { field == .command || field == .preStart || $0.destination.isHostDaemon }
                 .map { (field, $0) }
         }
+    }
+
+    /// Returns the hazard of a variable by which Holdfast recognizes the jobs of its own hooks.
+    package static func hookVariable(of key: Key, _ spec: JobSpec) -> JobHazard? {
+        let names = [JobVariable.alertText, JobVariable.oldNumber]
+        guard let variable = spec.environment.first(where: { names.contains($0.name) }) else {
+            return nil
+        }
+        return Self(
+            key: key, field: .env,
+            problem:
+                "the variable \(variable.name) is reserved for the commands that Holdfast itself starts",
+            remedy: "pass its value under another name")
     }
 
     private static func lastingAddress(of key: Key, _ spec: JobSpec) -> JobHazard? {

@@ -140,14 +140,14 @@ struct JobParser {
                 "a job with 'extra_ports' must have 'port' or 'socket'; make one of the ports its "
                     + "'port'")
         }
-        if self.commandPosition == nil, self.spec.hasOwnProcess || isTemplate,
+        if self.commandPosition == nil, self.spec.kind.needsCommand,
             self.spec.container == nil,
             self.isValid
         {
             diagnostics.report(position, "the job requires 'command' or 'shell'")
         }
         if self.isValid { self.checkCompanion(at: position, &diagnostics) }
-        if self.spec.isClusterAlerts { self.checkClusterAlerts(at: position, &diagnostics) }
+        if self.spec.kind == .clusterAlerts { self.checkClusterAlerts(at: position, &diagnostics) }
         self.checkSizeLimits(at: position, &diagnostics)
         guard self.isValid else { return nil }
         var spec = self.spec
@@ -158,7 +158,7 @@ struct JobParser {
         guard diagnostics.count == initialErrorCount else { return nil }
         if isTemplate {
             (spec.restart.condition, spec.restart.limit) = (RestartPolicy().condition, nil)
-        } else if !spec.hasOwnProcess, spec.command.isEmpty || spec.container != nil {
+        } else if !spec.kind.hasOwnProcess, spec.command.isEmpty || spec.container != nil {
             spec.command = QueuePolicy.placeholderCommand
         }
         if spec.schedule != nil {
@@ -170,7 +170,7 @@ struct JobParser {
         if spec.schedule == nil || spec.dependencies.isEmpty {
             spec.placement.companion = .automatic
         }
-        if spec.runsOnce { spec.restart.limit = nil }
+        if spec.kind == .oneTime { spec.restart.limit = nil }
         spec = self.fillingInDefaults(of: spec)
         // A proposer applies the same check (P1). It also covers fields that have no individual
         // limit.
@@ -302,8 +302,9 @@ extension JobSpec {
         guard !key.text.utf8.starts(with: "alerts/".utf8) else {
             return "keys that begin with 'alerts/' are reserved for alert deliveries"
         }
-        guard self.isClusterAlerts ? key == ClusterAlerts.key : !ClusterAlerts.owns(key.text) else {
-            return self.isClusterAlerts
+        let isClusterAlerts = self.kind == .clusterAlerts
+        guard isClusterAlerts ? key == ClusterAlerts.key : !ClusterAlerts.owns(key.text) else {
+            return isClusterAlerts
                 ? "'cluster_alerts' belongs at the top level of the jobs file"
                 : "the name '\(key)' is reserved for 'cluster_alerts'"
         }
@@ -355,7 +356,9 @@ extension JobSpec {
                 if self.maxInstances != nil, JobFieldCodec.disallowedInTemplates.contains(field) {
                     return nil
                 }
-                if self.isClusterAlerts, !JobFieldCodec.allowedInClusterAlerts.contains(field) {
+                if self.kind == .clusterAlerts,
+                    !JobFieldCodec.allowedInClusterAlerts.contains(field)
+                {
                     return nil
                 }
                 return field.codec.write(self, includeDefaults).map { (field.rawValue, $0) }

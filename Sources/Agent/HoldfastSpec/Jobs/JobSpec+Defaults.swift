@@ -12,14 +12,18 @@ extension JobSpec {
     /// Leftovers often finish a command's work, as a mail server's delivery does. A service that
     /// daemonizes must not appear to be running, and a container ends with its first process.
     package var defaultLeftovers: OrphanProcessPolicy {
-        self.runsToEnd && self.container == nil ? .wait : self.absentLeftovers
+        switch self.kind {
+        case .scheduled, .hook: .wait
+        case .oneTime, .queue, .task, .attached: self.container == nil ? .wait : .stop
+        case .service, .untilSuccess, .template, .templateKey, .clusterAlerts: .stop
+        }
     }
 
     /// Returns a job with the defaults, which depend on its other fields.
     package func withDefaults() -> JobSpec {
         var spec = self
         spec.leftovers = self.defaultLeftovers
-        guard !self.isClusterAlerts else { return spec }
+        guard self.kind != .clusterAlerts else { return spec }
         spec.freezeLimit = self.defaultFreezeLimit
         spec.refusesOutsideWork = true
         spec.checks = self.applicableChecks

@@ -14,18 +14,14 @@ extension JobsFile {
     package var advice: [Diagnostic] {
         var notes: Set<Diagnostic> = []
         // These jobs may be services that only lack a readiness check.
-        let ambiguous = Set(
-            self.jobs.filter {
-                !$0.spec.isService && $0.spec.schedule == nil
-                    && [.onFailure, .onHostLoss].contains($0.spec.restart.condition)
-            }.map(\.key))
+        let ambiguous = Set(self.jobs.filter { $0.spec.kind == .untilSuccess }.map(\.key))
         var sequenceUsers: [IDSequenceName: [Key]] = [:]
         for job in self.jobs {
             func add(_ field: JobField, _ message: String) {
                 notes.insert(self.note(on: field, of: job, message))
             }
             let spec = job.spec
-            if spec.restart.condition == .never, spec.isService || spec.reload != nil {
+            if spec.restart.condition == .never, spec.kind == .service || spec.reload != nil {
                 add(
                     .restart,
                     "\(quoted(job.key.text)) looks like a service, but with 'restart: never' it "

@@ -8,13 +8,13 @@ extension JobsFile {
     /// (see `isTemplate`).
     package static func serialize(_ jobs: [(key: Key, spec: JobSpec)]) -> String {
         var root: [(String, YAMLNode)] = [("version", .plain("1"))]
-        for (key, spec) in jobs where spec.isClusterAlerts && key == ClusterAlerts.key {
+        for (key, spec) in jobs where spec.kind == .clusterAlerts && key == ClusterAlerts.key {
             root.append(
                 ("cluster_alerts", spec.yaml(includeDefaults: false).flattening(.clusterAlerts)))
         }
         for (name, isQueue) in [("jobs", false), ("queues", true)] {
             let blocks = jobs.filter {
-                ($0.spec.queue != nil) == isQueue && !$0.spec.isClusterAlerts
+                ($0.spec.kind == .queue) == isQueue && $0.spec.kind != .clusterAlerts
             }
             .map { ($0.key.text, $0.spec.yaml(includeDefaults: false).flattening(.queue)) }
             if !blocks.isEmpty || jobs.isEmpty && !isQueue { root.append((name, .mapping(blocks))) }

@@ -175,7 +175,7 @@ struct JobsFileParser {
         _ node: YAMLNode, _ diagnostics: inout DiagnosticCollector
     ) {
         guard let body = node.clusterAlertsAsJob(&diagnostics) else { return }
-        if self.jobs.contains(where: { $0.spec.isClusterAlerts }) {
+        if self.jobs.contains(where: { $0.spec.kind == .clusterAlerts }) {
             diagnostics.report(node.position, "'cluster_alerts' is already set in a job")
         }
         self.addJob(
@@ -232,7 +232,7 @@ struct JobsFileParser {
         // A setting of the defaults, or of a template, need not suit every job that inherits it.
         var ignored = DiagnosticCollector(file: diagnostics.file)
         if spec.placement.removeIneffectiveSettings(
-            of: block.key, isService: spec.schedule == nil && spec.hasOwnProcess) != nil
+            of: block.key, isService: !spec.kind.waitsForWork) != nil
         {
             let own = JobParser(block.body, of: "a job", &ignored)
             Self.checkPlacement(of: block, own, in: job, &diagnostics)
@@ -303,7 +303,7 @@ extension JobsFileParser {
     ) {
         var placement = written.spec.placement
         placement.require = job.spec.placement.require
-        let isService = job.schedule == nil && job.spec.hasOwnProcess
+        let isService = job.schedule == nil && !job.spec.kind.waitsForWork
         guard let problem = placement.removeIneffectiveSettings(of: block.key, isService: isService)
         else { return }
         diagnostics.report(

@@ -131,7 +131,7 @@ struct AlertController: Controller {
             guard let record = cache.keys[key]?.record else { continue }
             for var job in cache.alertStatuses(of: key, record, candidates, self.settings, at: now)
             {
-                if job.spec.queue != nil, job.isWanted, !job.isMuted(at: time) {
+                if job.spec.kind == .queue, job.isWanted, !job.isMuted(at: time) {
                     queues.insert(key)
                     job.taskFailures = self.taskFailures.failures(
                         of: key, cache, self.settings, at: time)
@@ -156,7 +156,7 @@ struct AlertController: Controller {
                     return false
                 }
                 // The alert may already be about the new job, or about tasks that a queue has kept.
-                return !isRedefined || state.token <= retired.token && retired.spec.queue == nil
+                return !isRedefined || state.token <= retired.token && retired.spec.kind != .queue
             }
             if open.isEmpty { self.retiredKeys[key] = nil }
             jobs += open

@@ -105,7 +105,7 @@ package struct AlertPolicy: Sendable {
             self.hosts = self.files.isEmpty ? [] : spec.placement.require
             self.isContainer = spec.container != nil
             self.isRecovery = update.state.isOver
-            self.isAboutCluster = spec.isClusterAlerts
+            self.isAboutCluster = spec.kind == .clusterAlerts
         }
     }
 
@@ -169,7 +169,7 @@ package struct AlertPolicy: Sendable {
             let isStarting = alert?.kind == .waiting
             // The text of a cluster problem can change while the problem lasts.
             let isSameWait =
-                job.spec.isClusterAlerts ? before?.alert != nil : before?.alert == alert
+                job.spec.kind == .clusterAlerts ? before?.alert != nil : before?.alert == alert
             let isSame = isStarting ? isSameWait : before?.alert?.kind != .waiting
             let since = isSame ? min(now, before?.sinceMilliseconds ?? now) : now
             self.pending[job.key] = PendingAlert(sinceMilliseconds: since, alert: alert)
@@ -233,7 +233,7 @@ package struct AlertPolicy: Sendable {
         if let failure = job.taskFailures.first { return failure.alert }
         guard job.isWanted, job.alert == nil || job.alert?.kind == .waiting,
             let cleared = before?.alert, cleared.kind != .waiting, cleared.kind != .overdue,
-            cleared.token > job.state?.token ?? 0, job.spec.queue == nil
+            cleared.token > job.state?.token ?? 0, job.spec.kind != .queue
         else { return job.alert }
         return cleared
     }
@@ -254,12 +254,13 @@ package struct AlertPolicy: Sendable {
         -> AlertState?
     {
         let state = job.state.flatMap { $0.isOver ? nil : $0 }
-        let taskCause = job.spec.queue == nil ? nil : job.state?.launchFailure
+        let taskCause = job.spec.kind == .queue ? job.state?.launchFailure : nil
         guard let alert else {
             // mutant c14RecoveryIsReported: if job.isWanted { return nil }
             guard job.isHealthy || !job.isWanted, let state else { return nil }
             // Without a successful run, the job's user or directory may still be unusable.
-            let cause = job.spec.hasOwnProcess && !job.isWanted ? state.launchFailure : taskCause
+            let cause =
+                job.spec.kind.hasOwnProcess && !job.isWanted ? state.launchFailure : taskCause
             return AlertState(
                 kind: state.kind, token: state.token, reason: job.recoveryReason, at: now,
                 count: state.count, isOver: true, relapses: job.isWanted ? state.relapses : nil,
@@ -268,7 +269,7 @@ package struct AlertPolicy: Sendable {
         }
         let isWorse =
             [.gaveUp, .held].contains(alert.kind) && state?.kind != alert.kind.rawValue
-            && job.spec.queue == nil
+            && job.spec.kind != .queue
             || job.failedKeyCount >= max(1, 2 * (state?.failedKeys ?? 0))
         // mutant c24EachTaskIsReported: false
         let hasNewTasks = !job.taskFailures.isEmpty
@@ -287,7 +288,7 @@ package struct AlertPolicy: Sendable {
             reason: alert.text, at: now, count: hasNewTasks ? 1 : (state?.count ?? 0) + 1,
             relapses: isRelapse ? (job.state?.relapses ?? 0) + 1 : state?.relapses,
             reportedTasks: job.state?.reportedTasks,
-            launchFailure: job.spec.queue == nil ? alert.launchFailure : taskCause,
+            launchFailure: job.spec.kind == .queue ? taskCause : alert.launchFailure,
             failedToStart: alert.failedToStart ? true : nil,
             failedKeys: job.failedKeyCount > 0 ? job.failedKeyCount : nil)
     }

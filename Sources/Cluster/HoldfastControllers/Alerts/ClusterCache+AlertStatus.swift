@@ -13,7 +13,7 @@ extension ClusterCache {
     ) -> [AlertPolicy.JobStatus] {
         guard let job = record.job else { return [] }
         let time = self.clusterTime(at: now)
-        guard !job.spec.isClusterAlerts else {
+        guard job.kind != .clusterAlerts else {
             guard job.isWanted else {
                 return self.closingStatuses(of: key, job.spec, isDeleted: false)
             }
@@ -40,7 +40,7 @@ extension ClusterCache {
 
     /// Returns the statuses that resolve the alerts of a key that was stopped or deleted.
     func closingStatuses(of key: Key, _ spec: JobSpec, isDeleted: Bool) -> [AlertPolicy.JobStatus] {
-        (spec.isClusterAlerts ? self.alerts.clusterKeys.sorted() : [key]).map {
+        (spec.kind == .clusterAlerts ? self.alerts.clusterKeys.sorted() : [key]).map {
             var status = self.status(of: $0, spec, nil, isHealthy: false)
             (status.isWanted, status.isDeleted) = (false, isDeleted)
             status.recoveryReason = isDeleted ? "deleted" : "stopped"

@@ -40,7 +40,7 @@ extension ClusterCache {
         if let limit = record.job?.spec.maxInstances {
             return self.alert(ofTemplate: key, limit: limit)
         }
-        guard record.job?.spec.queue != nil else {
+        guard record.kind == .queue else {
             var alert = record.alert(at: time, afterFailures: count)
             if alert?.kind == .waiting,
                 let dependency = self.unmetDependency(of: key, record, at: time)
@@ -74,7 +74,7 @@ extension ClusterCache {
         {
             return KeyAlert(.failed, token: 0, host: nil, self.noHostReason(spec.placement))
         }
-        guard let job = record.job, job.spec.hasOwnProcess, record.task == nil, record.holder == nil
+        guard let job = record.job, job.kind.hasOwnProcess, job.kind != .task, record.holder == nil
         else { return nil }
         guard job.isWanted else {
             // The record of a job that has never started does not show when the job was declared.

@@ -51,7 +51,7 @@ extension ClusterCache {
         at now: EventTime
     ) -> KeyAlert? {
         // A task that fails is reported by its queue.
-        guard record.task == nil,
+        guard record.kind != .task,
             let alert = self.currentAlert(of: key, record, candidates, at: now)
         else { return nil }
         switch alert.kind {

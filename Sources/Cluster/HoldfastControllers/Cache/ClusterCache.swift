@@ -120,7 +120,11 @@ package struct ClusterCache: Sendable {
             } else {
                 self.numberedKeys.insert(key)
             }
-            if spec?.queue == nil { self.queueKeys.remove(key) } else { self.queueKeys.insert(key) }
+            if spec?.kind == .queue {
+                self.queueKeys.insert(key)
+            } else {
+                self.queueKeys.remove(key)
+            }
         case .session(let host, _, let now): self.sessions[host] = now
         case .host(let host, _, let now): self.hostRecords[host] = now.record
         case .nextConfiguration: break

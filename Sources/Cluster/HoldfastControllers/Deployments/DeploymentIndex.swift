@@ -49,7 +49,8 @@ package struct DeploymentIndex: Sendable {
         if old?.job != new?.job || before?.target != after?.target {
             self.updateDefinition(of: key, from: old, to: new)
         }
-        if new?.holder != nil, let spec = new?.job?.spec, !spec.dependencies.isEmpty, spec.isOneTime
+        if new?.holder != nil, let spec = new?.job?.spec, !spec.dependencies.isEmpty,
+            spec.kind.isDoneAfterSuccess
         {
             self.runningDependents.insert(key)
         } else if !self.runningDependents.isEmpty {
@@ -102,7 +103,7 @@ package struct DeploymentIndex: Sendable {
 
 extension KeyRecord {
     fileprivate var isPoolMember: Bool {
-        self.job != nil && self.task == nil && !self.isTemplateKey || self.awaitsCreation
+        self.kind?.isCopy == false || self.awaitsCreation
     }
 }
 

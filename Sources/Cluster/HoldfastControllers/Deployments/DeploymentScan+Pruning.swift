@@ -76,7 +76,7 @@ extension DeploymentScan {
         -> [Key]
     {
         func isMigration(_ key: Key) -> Bool {
-            self.finalSpec(of: key)?.isMigration(hasDependent: self.isDependency(key)) == true
+            self.finalSpec(of: key)?.kind.isMigration(hasDependent: self.isDependency(key)) == true
         }
         var (later, pending) = (Set<Key>(), successors.map(\.key).filter { !isMigration($0) })
         while let key = pending.popLast() {
@@ -156,7 +156,7 @@ extension DeploymentScan {
             return self.end(.superseded, because: "\(removed) was deleted")
         }
         let kept = jobs.first {
-            $0.change == .delete && $0.phase == .blocked && $0.record.job?.spec.queue == nil
+            $0.change == .delete && $0.phase == .blocked && $0.record.kind != .queue
         }
         guard let kept, row.options.kind == .apply else { return self.end(.succeeded) }
         self.fail(with: kept, in: .failed)
@@ -171,7 +171,7 @@ extension DeploymentScan {
             {
                 reasons[job.key] = "the queue has unfinished tasks"
             } else if job.mark.isRevert, job.record.token > job.record.definitionToken,
-                job.record.job?.spec.isMigration(hasDependent: false) == true
+                job.record.kind?.isMigration(hasDependent: false) == true
             {
                 reasons[job.key] = "it has run, and must not run again with the next deployment"
             } else if job.record.isServing, self.pool(of: job).staysUp == false,

@@ -239,7 +239,7 @@ extension DeploymentScan {
         promotion.hasHost = self.cache.hasHost(for: spec.placement, among: self.candidates)
         promotion.isStranded =
             self.cache.isStranded(job.record, among: self.candidates) && self.pool(of: job).hasHost
-        self.send(.promote(promotion), to: job, needsClusterTime: spec.schedule != nil)
+        self.send(.promote(promotion), to: job, needsClusterTime: spec.kind == .scheduled)
     }
 
     /// Describes the job's pool.
@@ -324,11 +324,9 @@ extension DeploymentScan {
 
     /// Returns whether any job depends on a one-time job, now or under a staged definition.
     func hasDependent(_ job: Job) -> Bool {
-        guard
-            [job.record.job?.spec, job.mark.target?.spec].contains(where: {
-                $0?.isOneTime == true && $0?.restart.condition != .never
-            })
-        else { return false }
+        guard [job.record.kind, job.mark.target?.spec?.kind].contains(.untilSuccess) else {
+            return false
+        }
         return self.isDependency(job.key)
     }
 

@@ -84,12 +84,13 @@ extension DeploymentScan {
         let last = record.lastOutcome.flatMap { $0.token > job.mark.attempt.baseline ? $0 : nil }
         let hasHost = self.cache.hasHost(for: spec.placement, among: self.candidates)
         let isDone =
-            record.isScheduled || !spec.hasOwnProcess
+            spec.kind.waitsForWork
             ? hasHost
             : record.idleReason == .finished || last?.status == .succeeded && record.holder == nil
         let minimum = row.options.minimumHealthyTime
         // The rest of the pool would follow, and nothing of it would run.
-        if isDone, spec.isService, !job.mark.isRestoration, let last, last.duration < minimum,
+        if isDone, spec.kind.isAwaitedUntilReady, !job.mark.isRestoration, let last,
+            last.duration < minimum,
             self.pool(of: job).hasLongRunToStop
         {
             let time = DurationFormat.format(minimum)
@@ -99,13 +100,12 @@ extension DeploymentScan {
         }
         guard !isDone else { return self.judge(job, .succeeded) }
         // C35: an earlier release may have accepted a run that never ends.
-        let isMigration =
-            spec.restart.condition == .never && spec.isOneTime
-            && job.mark.provenToken != record.token
-            || record.awaitsSuccess && self.isDependency(job.key)
-            || job.change == .restart && job.mark.hasDependent && spec.isOneTime
-                && record.hasEverSucceeded
-        if record.holder != nil, isMigration {
+        let isUnproven = spec.kind == .oneTime && job.mark.provenToken != record.token
+        let isAwaited = record.awaitsSuccess && self.isDependency(job.key)
+        let isRepeated =
+            job.change == .restart && job.mark.hasDependent && spec.kind.isDoneAfterSuccess
+            && record.hasEverSucceeded
+        if record.holder != nil, isUnproven || isAwaited || isRepeated {
             return self.awaitSuccess(of: job.key, for: [], row)
         }
         if let note = job.failureNote { return self.judge(job, .failed, note) }
@@ -295,7 +295,7 @@ extension ClusterCache {
         guard record.holder != nil, record.isInterruptedByMark else { return nil }
         // mutant c36StopNeedsDependencies: [UnmetDependency]()
         let unmet =
-            spec.schedule == nil ? self.restartObstacles(of: key, spec, findsCycles: false) : []
+            spec.kind == .scheduled ? [] : self.restartObstacles(of: key, spec, findsCycles: false)
         return unmet.first(where: \.needsOperator).map { "it \($0.obstacleText)" }
             ?? self.placementObstacle(replacing: record, by: spec)
     }

@@ -467,7 +467,7 @@ struct DeploymentSubmission: Sendable {
         record.closeMark(isCommitted: self.ledger[record.fence]?.isCommitted == true)
         guard let pool = key.template else {
             let hasFailed =
-                isChanged && record.job?.spec.queue != nil
+                isChanged && record.kind == .queue
                 && !record.isSound(tasks: cache.tasks[key], at: cache.health.clusterTime)
             return self.points[key] = hasFailed ? record.rollbackPoint : nil
         }

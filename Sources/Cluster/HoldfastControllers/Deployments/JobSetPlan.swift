@@ -260,7 +260,7 @@ package struct JobSetPlan: Equatable, Sendable {
             let due = [
                 record.shouldRun ? record.job?.spec : nil,
                 record.mark?.isPending == true ? record.mark?.target?.spec : nil,
-            ].filter { $0?.isMigration(hasDependent: false) == true }
+            ].filter { $0?.kind.isMigration(hasDependent: false) == true }
             let begun = record.mayHaveDoneWork || record.runsMigration() ? record.job?.spec : nil
             return ([begun] + due).compactMap { $0.map { (leftover.key, $0) } }
         }
@@ -272,7 +272,7 @@ package struct JobSetPlan: Equatable, Sendable {
         }
         for job in request.jobs {
             guard let spec = job.target.spec, let record = self.records[job.key],
-                record.job == nil || spec.isOneTime,
+                record.job == nil || spec.kind.isDoneAfterSuccess,
                 !record.mayHaveDoneWork || record.job?.spec.hasSameWork(as: spec) != true,
                 let old = byCommand[spec.command + (spec.container?.command ?? [])]?.first(where: {
                     $0.spec.hasSameWork(as: spec)

@@ -165,8 +165,8 @@ package struct RollbackGroup {
     private func notingDeletion(_ job: DeploymentRequest.Job) -> DeploymentRequest.Job {
         guard let member = self.members.first(where: { $0.key == job.key }),
             member.record.job == nil,
-            let spec = job.target.spec, spec.hasOwnProcess || spec.maxInstances != nil,
-            !spec.isMigration(hasDependent: job.target.isComplete),
+            let spec = job.target.spec, spec.kind.needsCommand,
+            !spec.kind.isMigration(hasDependent: job.target.isComplete),
             job.key.numberedPool == nil || !self.members.contains(where: { $0.record.job != nil })
         else { return job }
         var job = job

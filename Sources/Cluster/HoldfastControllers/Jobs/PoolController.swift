@@ -47,7 +47,7 @@ struct PoolController: Controller {
             if let move { return .change(self.key, .decideMove(move.advanced(to: .started))) }
             let step = DeploymentStep(
                 self.record.fence, isRevert: self.turn.move == 1, .takeTurn(self.turn.token))
-            let isScheduled = self.record.mark?.target?.spec?.schedule != nil
+            let isScheduled = self.record.mark?.target?.spec?.kind == .scheduled
             return .change(self.key, .deploy(step, needsClusterTime: isScheduled))
         }
 

@@ -67,11 +67,9 @@ struct RunHistoryController: Controller {
             + earlier[oldest.endIndex...].filter {
                 $0.isBackfill && !kept.contains(where: $0.hasSameStart)
             }
-        guard now.task == nil, !now.isTemplateKey, !before.isTemplateKey,
-            outcome != nil || !trimmed.isEmpty || before.job != nil && now.job == nil
-        else {
-            return false
-        }
+        guard now.kind?.isCopy != true, !before.isTemplateKey else { return false }
+        let isDeleted = before.job != nil && now.job == nil
+        guard outcome != nil || !trimmed.isEmpty || isDeleted else { return false }
         guard self.pending[key] != nil || self.pending.count < self.maxPendingKeys else {
             self.droppedCount += 1
             return self.droppedCount == 1

@@ -26,9 +26,7 @@ struct TemporaryJobCleanupController: Controller {
         let time = cache.clusterTime(at: now)
         let finished = cache.keys.filter { key, cached in
             let record = cached.record
-            guard record.job?.isTransient == true, record.task == nil, !record.isTemplateKey else {
-                return false
-            }
+            guard let job = record.job, job.isTransient, !job.kind.isCopy else { return false }
             if self.isHook(key) { return record.idleReason != .none }
             // A listener offers the job to its next client.
             return AutomaticJobChange.forget(record.token).affects(record)

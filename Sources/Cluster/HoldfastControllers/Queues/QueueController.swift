@@ -86,7 +86,7 @@ package struct QueueController: Controller {
         guard self.isFirstVoter || !self.hasTasks else { return false }
         switch update {
         case .key(_, let before, let now):
-            guard now.record.task != nil else { return false }
+            guard now.record.kind == .task else { return false }
             return now.record.isIdleSlot
                 || self.stagingQueues.isEmpty && now.record.lastTurn != before?.lastTurn
         case .entry(let entry, _, _):

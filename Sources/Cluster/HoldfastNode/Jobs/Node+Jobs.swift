@@ -188,7 +188,7 @@ extension Node {
         guard record.destination != local else { return .zero }
         var better = record.destination.flatMap { order.contains($0) ? $0 : nil }
         // A task prefers the host that it was assigned to, and waits here only after that host was slow.
-        let placement = record.task == nil ? record.job?.spec.placement : nil
+        let placement = record.kind == .task ? nil : record.job?.spec.placement
         let isAvoided = record.hostFailures.avoids(local)
         if better == nil,
             isAvoided || placement?.prefer.isEmpty == false || self.session.reportsFailedDisk
@@ -227,12 +227,12 @@ extension Node {
     private func needsClaim(_ record: KeyRecord) -> Bool {
         guard record.shouldRun, let placement = record.job?.spec.placement else { return false }
         guard record.holder != nil else { return true }
-        // C38: after a loss, only a caller starts the key of a template.
-        guard !record.isTemplateKey else { return false }
+        // C38: after a loss, only a caller starts the key of a template, and only its queue a task.
+        guard record.kind?.isCopy != true else { return false }
         // C17: the loss is recorded even if the next run must wait for a dependency.
         guard record.job?.spec.dependencies.isEmpty == true else { return false }
         // C12: of two concurrent claims, the second would skip the backoff that the first has set.
-        return record.task == nil && !record.mayBackOffAfterLoss
+        return !record.mayBackOffAfterLoss
             && (placement.admitsAll(self.liveHosts)
                 || self.liveHosts.contains { PlacementOrder.isEligible($0, placement) })
     }
@@ -300,7 +300,7 @@ extension Node {
         let nonce = self.outbox.randomness.nextIdentifier()
         self.runs.startClaim(key, nonce)
         // A service keeps its groups for as long as it runs, so it gets a lookup of its own.
-        let mayReuse = spec.task != nil || spec.schedule != nil
+        let mayReuse = spec.kind.runsInTurns
         self.outbox.add(.lookUpAccount(user: spec.user, group: spec.group, mayReuse: mayReuse))
         return nonce
     }
@@ -310,7 +310,7 @@ extension Node {
     /// If `spec` runs a task, the ballot first hands that task to the slot (C22).
     mutating func claimWithoutDelay(_ key: Key, for spec: JobSpec) {
         guard let session = self.localSessionID else { return self.propose(to: .key(key)) }
-        if spec.task != nil {
+        if spec.kind == .task {
             self.enqueue(
                 .key(.run(spec, request: self.outbox.randomness.nextIdentifier())), to: .key(key),
                 for: .background, within: .seconds(2))
@@ -331,7 +331,7 @@ extension Node {
         else { return nil }
         if next.isIdleSlot { return self.nextTask(in: key, next) }
         // C17: a non-voter must read the dependencies first.
-        guard next.isClaimableWithoutDelay, let spec = next.job?.spec, spec.task == nil,
+        guard next.isClaimableWithoutDelay, let spec = next.job?.spec, spec.kind != .task,
             spec.dependencies.isEmpty || self.isVoter && self.unmetDependencies(of: next).isEmpty
         else { return nil }
         // mutant c20PlacementIsObeyed: true
@@ -412,7 +412,7 @@ extension Node {
         var how = RunOutcome.Termination.refused(truncated)
         if isTransient, let key = try? Key(name.key),
             let spec = self.learner.keys[key]?.record.job?.spec,
-            spec.schedule != nil || !spec.restart.condition.coversExits
+            spec.kind == .scheduled || !spec.restart.condition.coversExits
         {
             self.outbox.logEvent(
                 .warning, key: key, host: self.settings.host, token: name.token,
@@ -441,7 +441,7 @@ extension Node {
                         unless: self.runs[key]?.token == token && self.runs[key]?.hasEnded == true,
                         "C8: a key is freed only after its run has ended"))
                 self.outbox.timers.cancel(.runTimeout(key, token))
-                if self.learner.keys[key]?.record.task != nil {
+                if self.learner.keys[key]?.record.kind == .task {
                     self.didEndTask(.init(slot: key, token: token, nonce: nonce, exit: runExit))
                 } else {
                     self.free(key, token, nonce, runExit)
@@ -504,7 +504,7 @@ extension Node {
             self.session.isClosing
             && (!self.isVoter || self.learner.dependencies.dependentsByKey[key] != nil)
         guard run.isStopping || run.stopReason != .notRequested || isShutDown,
-            let job = record.job, job.spec.isService, job.generation == holder.generation,
+            let job = record.job, job.kind.isAwaitedUntilReady, job.generation == holder.generation,
             record.shouldRun,
             !self.proposals.isQueued(.started(key), at: .key(key))
         else { return }
@@ -530,7 +530,7 @@ extension Node {
                 return self.outbox.setTimer(.reconcile(key), within: interval - age)
             }
         }
-        let isTaskStart = record.task != nil && holder.phase == .starting
+        let isTaskStart = record.kind == .task && holder.phase == .starting
         let change = KeyRecordChange.started(
             nonce: holder.nonce, processID: status.processID,
             at: isTaskStart ? holder.since : self.wall, isReady: status.isReady, text: status.text,
@@ -550,7 +550,7 @@ extension Node {
             return isOnlyText ? Self.statusInterval : nil
         }
         // C22: a short task ends before its start is worth a ballot.
-        if record.task != nil { return TaskAttempt.shortDuration }
+        if record.kind == .task { return TaskAttempt.shortDuration }
         // C16: most keys become ready soon, and one ballot then records both.
         if record.isTemplateKey, !status.isReady { return Self.keyStatusDelay }
         let isImmediateRestart =

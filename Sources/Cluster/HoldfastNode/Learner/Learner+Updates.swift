@@ -18,7 +18,7 @@ extension Learner.Update {
 
 extension KeyRecord {
     fileprivate var hasNoJobState: Bool {
-        self.job == nil && self.task == nil && self.holder == nil && self.mark?.isClosed != false
+        self.job == nil && self.holder == nil && self.mark?.isClosed != false
     }
 }
 

@@ -95,7 +95,7 @@ extension KeyRecord {
     /// Checks that a new definition with the same work does not start a job that may have done it.
     private func repetitionViolation(of old: KeyRecord) -> InvariantViolation? {
         guard old.hasUnknownOutcome, let stored = old.job, self.job?.isTransient == false,
-            let spec = self.job?.spec, spec != stored.spec, spec.isOneTime
+            let spec = self.job?.spec, spec != stored.spec, spec.kind.isDoneAfterSuccess
         else { return nil }
         return InvariantViolation(
             unless: !self.shouldRun || !stored.spec.hasSameWork(as: spec),

@@ -29,7 +29,7 @@ extension Node {
             //       return self.outbox.add(.respond(id, .chosen(known.record))) }
             if !self.isVoter { self.subscription.recordRead(key, self.outbox) }
             self.read(.key(key), for: .readRequest(id, key), within: self.requestTimeout)
-        case .change(let key, .declare(let spec)) where spec.schedule != nil:
+        case .change(let key, .declare(let spec)) where spec.kind == .scheduled:
             self.declareScheduled(.declare(spec), key, id)
         case .change(let key, .deploy(let step, needsClusterTime: true)):
             self.declareScheduled(.deploy(step), key, id)
@@ -231,7 +231,7 @@ extension Node {
 extension RequestedJobChange {
     fileprivate var mayCreateScheduleOrQueue: Bool {
         switch self {
-        case .declare(let spec), .run(let spec): spec.schedule != nil || spec.queue != nil
+        case .declare(let spec), .run(let spec): spec.kind.canBePaused
         case .deploy: true
         default: false
         }
@@ -243,9 +243,9 @@ extension RequestedJobChange {
     package func keyChange(_ nonce: Nonce, at now: WallTime) -> KeyRecordChange {
         switch self {
         case .declare(let spec):
-            spec.schedule == nil
-                ? .declare(spec, request: nonce)
-                : .schedule(.declare(spec, request: nonce, at: now))
+            spec.kind == .scheduled
+                ? .schedule(.declare(spec, request: nonce, at: now))
+                : .declare(spec, request: nonce)
         case .deploy(let step, _): .deploy(step, at: now)
         case .run(let spec): .run(spec, request: nonce)
         case .remove: .remove(request: nonce)

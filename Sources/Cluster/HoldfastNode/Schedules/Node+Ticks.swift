@@ -28,7 +28,7 @@ extension Node {
         if !self.clock.isEstablished, let state = record.schedule {
             self.clock.recordPast(state.decidedThrough)
         }
-        if spec?.schedule != nil, self.calendars.isEmpty { self.startClockExchange() }
+        if spec?.kind == .scheduled, self.calendars.isEmpty { self.startClockExchange() }
         self.calendars.setSchedule(key, of: spec, &self.outbox)
     }
 
@@ -487,9 +487,7 @@ extension Node {
     /// Returns the time limit of a task or of an `on_failure` or `on_recovery` command.
     static func timeout(of record: KeyRecord) -> Duration? {
         if let task = record.task { return task.timeout }
-        guard let job = record.job, job.isTransient, AlertJobRules.matches(job.spec) else {
-            return nil
-        }
+        guard record.kind == .hook(.alert), record.job?.isTransient == true else { return nil }
         return AlertJobRules.timeout
     }
 

@@ -132,7 +132,7 @@ extension Node {
         var runExit = runExit
         // An alert command that has exited by itself is not repeated because its leftovers timed out.
         if runExit.cause == .stopped, runExit.details.orphanCount > 0, let key = try? Key(name.key),
-            self.learner.keys[key]?.record.job.map({ AlertJobRules.matches($0.spec) }) == true
+            self.learner.keys[key]?.record.kind == .hook(.alert)
         {
             runExit.cause = .spontaneous
         }

@@ -8,12 +8,12 @@ extension Node {
     mutating func emitEvents(_ key: Key, _ before: KeyRecord?, _ now: KeyRecord) {
         // Routine task events would push all other events out of the log. Each task's record has
         // its own history.
-        if now.task != nil {
+        if now.kind == .task {
             if now.lastOutcome?.termination == .lost { self.emitEndEvent(key, before, now) }
             return
         }
         // So would those of a template's keys. The commands of users have audit records.
-        if now.isTemplateKey || !now.isInUse && before?.isTemplateKey == true {
+        if now.isTemplateKey || (!now.isInUse && before?.isTemplateKey == true) {
             if now.isFailedTemplateKey { self.emitEndEvent(key, before, now) }
             return
         }

@@ -126,7 +126,7 @@ extension KeyRecord {
         guard let holder = self.holder, let job = self.job, holder.generation == job.generation
         else { return false }
         return self.shouldRun
-            && job.spec.isMigration(hasDependent: hasDependent || self.mark?.hasDependent == true)
+            && job.kind.isMigration(hasDependent: hasDependent || self.mark?.hasDependent == true)
     }
 
     /// Whether a tick or a manual run is in progress, which a deployment lets finish (C41).
@@ -140,10 +140,13 @@ extension KeyRecord {
 
     /// Whether the job has a process or can get one, unlike a queue or a job that has finished.
     package var canRun: Bool {
-        guard let spec = self.job?.spec else { return self.awaitsCreation }
-        return self.isTemplate
-            || spec.hasOwnProcess
-                && !(spec.isOneTime && self.idleReason == .finished && self.holder == nil)
+        switch self.kind {
+        case nil: self.awaitsCreation
+        case .service, .scheduled, .template, .templateKey: true
+        case .oneTime, .untilSuccess, .task, .attached, .hook:
+            self.idleReason != .finished || self.holder != nil
+        case .queue, .clusterAlerts: false
+        }
     }
 
     /// Whether the job's one run has reported a failure or has not begun, so that `apply` may repeat it (C35).
@@ -198,7 +201,7 @@ extension KeyRecord {
         guard var mark = self.mark, !mark.isClosed, !mark.attempt.hasRelapsed,
             mark.attempt.phase == .started || mark.attempt.phase == .succeeded,
             let run = self.lastOutcome, run.token > mark.attempt.baseline,
-            let job = self.job, job.spec.schedule == nil,
+            let job = self.job, job.kind != .scheduled,
             // A revert does not depend on the jobs that it leaves alone.
             !mark.isRevert || mark.attempt.change != .keep
         else { return }
@@ -249,12 +252,7 @@ extension JobSpec {
     /// Returns whether a run of this specification ends if `new` replaces it.
     package func isInterrupted(by new: JobSpec) -> Bool {
         // A scheduled job finishes its current run under the old definition.
-        !self.isRunEquivalent(to: new) && (self.schedule == nil || new.schedule == nil)
-    }
-
-    /// Returns whether this is a one-time job that must neither be interrupted nor repeated (C35).
-    package func isMigration(hasDependent: Bool) -> Bool {
-        self.isOneTime && (hasDependent || self.restart.condition == .never)
+        !self.isRunEquivalent(to: new) && (self.kind != .scheduled || new.kind != .scheduled)
     }
 }
 

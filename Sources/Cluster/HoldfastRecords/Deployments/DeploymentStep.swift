@@ -217,7 +217,7 @@ extension KeyRecord {
         switch (mark.attempt.change, target.spec) {
         case (.delete, _): change = .remove(request: nonce)
         case (.restart, _): change = .restart(request: nonce, at: now)
-        case (_, let spec?) where spec.schedule == nil: change = .declare(spec, request: nonce)
+        case (_, let spec?) where spec.kind != .scheduled: change = .declare(spec, request: nonce)
         case (_, let spec?): change = .schedule(.declare(spec, request: nonce, at: now))
         case (_, nil): break
         }
@@ -238,7 +238,8 @@ extension KeyRecord {
         }
         // mutant c35OnlyRestorationSkips: true
         let maySkip = target.isRestoration
-        if maySkip, let spec = target.spec, spec.isMigration(hasDependent: promotion.hasDependent),
+        if maySkip, let spec = target.spec,
+            spec.kind.isMigration(hasDependent: promotion.hasDependent),
             self.job?.spec.isRunEquivalent(to: spec) != true,
             target.isComplete || !next.hasUnknownOutcome
         {

@@ -12,20 +12,29 @@ extension KeyRecord {
     /// - Returns: `good` if any run or task went well, even if others have failed.
     package func revisionStatus(tasks: TaskIndex?, at now: WallTime) -> JobRevision.Status {
         guard let job = self.job else { return .untested }
-        // The cluster alerts have no run that could fail.
-        if job.spec.isClusterAlerts { return .good }
-        if job.spec.queue != nil {
+        switch job.kind {
+        case .clusterAlerts:
+            // They have no run that could fail.
+            return .good
+        case .queue:
             guard let since = job.revision?.appliedAt else { return .untested }
             if let start = tasks?.lastSuccessStart, start >= since { return .good }
             if let start = tasks?.lastFailureStart, start >= since { return .failed }
             return .untested
+        case .oneTime, .scheduled, .task, .attached:
+            return self.statusOfRuns(of: job.spec, mustExit: true, at: now)
+        case .service, .untilSuccess, .template, .templateKey, .hook:
+            return self.statusOfRuns(of: job.spec, mustExit: false, at: now)
         }
+    }
+
+    private func statusOfRuns(of spec: JobSpec, mustExit: Bool, at now: WallTime)
+        -> JobRevision.Status
+    {
         let runs = self.totals?.definitionRuns ?? DefinitionRuns()
         if runs.hasSucceeded { return .good }
         if self.holder?.failure != nil, self.token > self.definitionToken { return .failed }
-        let mustExit =
-            job.spec.schedule != nil || job.spec.restart.condition == .never && !job.spec.isService
-        if !mustExit, self.hasStayedUp(job.spec, runs, at: now) { return .good }
+        if !mustExit, self.hasStayedUp(spec, runs, at: now) { return .good }
         return runs.hasFailed ? .failed : .untested
     }
 
@@ -33,7 +42,8 @@ extension KeyRecord {
     private func hasStayedUp(_ spec: JobSpec, _ runs: DefinitionRuns, at now: WallTime) -> Bool {
         let longestCrash = Duration.milliseconds(runs.longestCrashMilliseconds)
         var readyTime = max(
-            .milliseconds(runs.longestOtherRunMilliseconds), spec.isService ? longestCrash : .zero)
+            .milliseconds(runs.longestOtherRunMilliseconds),
+            spec.kind.isAwaitedUntilReady ? longestCrash : .zero)
         if let holder = self.holder, holder.isReady, self.token > self.definitionToken {
             let readyAt = holder.since.milliseconds + Int64(holder.startupMilliseconds)
             readyTime = max(readyTime, .milliseconds(now.milliseconds - readyAt))

@@ -104,7 +104,7 @@ extension KeyRecord {
         if let failure = self.serviceFailure {
             return KeyAlert(.failed, token: self.token, host: self.holder?.session.host, failure)
         }
-        if job.spec.schedule == nil, let lastOutcome {
+        if job.kind != .scheduled, let lastOutcome {
             switch lastOutcome.status {
             case .failed where self.idleReason == .finished: return self.alert(.failed, lastOutcome)
             case .failed where self.restarts >= count && !self.isStable(at: now):
@@ -118,7 +118,7 @@ extension KeyRecord {
                 return alert
             case .succeeded, .failed, .interrupted, .none: break
             }
-        } else if job.spec.schedule != nil, let result = self.lastTickResult,
+        } else if job.kind == .scheduled, let result = self.lastTickResult,
             result.status == .failed || result.status == .interrupted, self.hasFailedTicks(count)
         {
             return KeyAlert(
@@ -273,8 +273,8 @@ extension KeyRecord {
     /// Returns whether the job is known to be healthy.
     package func isHealthy(at now: WallTime) -> Bool {
         guard let job = self.job, job.isWanted, self.holder?.failure == nil else { return false }
-        if !job.spec.hasOwnProcess { return true }
-        if job.spec.schedule != nil { return self.lastTickResult?.status == .succeeded }
+        if !job.kind.hasOwnProcess { return true }
+        if job.kind == .scheduled { return self.lastTickResult?.status == .succeeded }
         guard self.isRunning else { return self.lastOutcome?.status == .succeeded }
         return self.restarts == 0 || self.isStable(at: now)
     }
@@ -345,7 +345,7 @@ extension JobSpec {
             if self.freezeLimit == nil { other.freezeLimit = nil }
             other.checks.formIntersection(self.checks)
         }
-        if self.runsOnce { other.leftovers = self.leftovers }
+        if self.kind == .oneTime { other.leftovers = self.leftovers }
         // The other restart settings are read from the record when a run ends.
         let condition = other.restart.condition
         other.restart = self.restart

@@ -1,6 +1,6 @@
 import HoldfastCore
 
-/// Identifies and limits the jobs that run an `on_failure` or `on_recovery` command.
+/// Limits the jobs that run an `on_failure` or `on_recovery` command.
 ///
 /// The command is not wrapped in a shell, so that `allow` applies to the command itself.
 package enum AlertJobRules {
@@ -11,13 +11,9 @@ package enum AlertJobRules {
     /// The time after which a run of an alert command is stopped and retried.
     package static let timeout = Duration.seconds(300)
 
-    package static func matches(_ spec: JobSpec) -> Bool {
-        spec.environment.contains { $0.name == Self.textVariable }
-    }
-
     /// Returns whether two jobs deliver the same message, although their texts may differ.
     static func isSameMessage(_ spec: JobSpec, _ other: JobSpec) -> Bool {
-        guard Self.matches(spec),
+        guard spec.kind == .hook(.alert),
             let id = spec.environment.first(where: { $0.name == "HOLDFAST_ALERT_ID" })
         else { return false }
         return other.environment.contains(id)

@@ -6,18 +6,21 @@ import HoldfastCore
 /// dozens of fields again.
 final class EncodedJobSpec: Hashable, Sendable {
     let spec: JobSpec
+    let kind: JobKind
     let bytes: [UInt8]
 
     init(_ spec: JobSpec) {
         var out = ByteWriter()
         out.write(spec)
         self.spec = spec
+        self.kind = spec.kind
         self.bytes = out.bytes
     }
 
     init(bytes: [UInt8]) throws(WireFormatError) {
         var input = ByteReader(bytes)
         self.spec = try input.jobSpec()
+        self.kind = self.spec.kind
         self.bytes = bytes
         try input.finish()
     }

@@ -131,6 +131,22 @@ extension JobSpec {
             set: { $0.needsListedAccount = $1 }),
     ]
 
+    /// The hook whose variable the job has.
+    fileprivate var markedHook: JobKind.Hook? {
+        for variable in self.environment {
+            if variable.name == JobVariable.alertText { return .alert }
+            if variable.name == JobVariable.oldNumber, self.restart.condition == .onFailure {
+                return .renumbering
+            }
+        }
+        return nil
+    }
+
+    /// The meaning of a record without the field `leftovers`.
+    var absentLeftovers: OrphanProcessPolicy {
+        self.kind == .scheduled || self.markedHook != nil ? .wait : .stop
+    }
+
     /// The stored fields in which each setting has its own place.
     var plainForm: StoredJobFields {
         StoredJobFields(
@@ -174,6 +190,7 @@ extension ByteReader {
         let leftovers = try self.read(trailing: StoredJobFields.leftovers, into: nil)
         spec = try self.read(trailing: StoredJobFields.after, into: spec)
         spec.unknownFields = try self.unknownFieldsAndTerminator()
+        spec.hook = spec.markedHook
         spec.leftovers = leftovers ?? spec.absentLeftovers
         spec.readRC4Form()
         return spec

@@ -16,6 +16,11 @@ extension JobSpec {
 
     static let rc4FreezeLimit = Duration.seconds(30)
 
+    /// Whether that release keeps the job's `leftovers` in its restart limit.
+    var runsOnceInRC4: Bool {
+        self.kind == .oneTime || (self.kind == .attached && !self.hasFieldsOfService)
+    }
+
     /// Returns the restart limit that stands for the `leftovers` of a job that runs once.
     static func rc4Limit(for policy: OrphanProcessPolicy) -> RestartPolicy.Limit {
         RestartPolicy.Limit(count: 100, within: .milliseconds(policy == .wait ? 1 : 2))
@@ -37,7 +42,7 @@ extension JobSpec {
                 self.freezeLimit = self.freezeLimit ?? Self.rc4FreezeLimit
             }
         }
-        guard let limit = self.restart.limit, self.runsOnce else { return }
+        guard let limit = self.restart.limit, self.runsOnceInRC4 else { return }
         self.restart.limit = nil
         for policy in OrphanProcessPolicy.allCases where Self.rc4Limit(for: policy) == limit {
             self.leftovers = policy

@@ -15,7 +15,7 @@ extension JobSpec {
     private var staysUnmarked: Bool { self.isUnmarked && self.hasNoRC4Rule }
 
     private var isStrictInRC4: Bool {
-        self.checks == self.applicableChecks && !self.isClusterAlerts && !self.staysUnmarked
+        self.checks == self.applicableChecks && self.kind != .clusterAlerts && !self.staysUnmarked
     }
 
     /// The stored fields that `readRC4Form` turns into this job, or `nil` if there are none.
@@ -31,12 +31,12 @@ extension JobSpec {
             spec.freezeLimit = nil
         }
         if self.staysUnmarked { return spec.plainForm }
-        if self.runsOnce, self.container == nil {
+        if self.runsOnceInRC4, self.container == nil {
             spec.restart.limit = Self.rc4Limit(for: self.leftovers)
             return StoredJobFields(spec: spec, leftovers: nil)
         }
         // That release takes an absent field for a job that was stored before it, unless its own default agrees.
-        let waitsByDefault = self.runsToEnd && self.container == nil
+        let waitsByDefault = self.kind.runsToEnd && self.container == nil
         let isImplied =
             self.leftovers == self.absentLeftovers && (self.leftovers == .wait || !waitsByDefault)
         return StoredJobFields(spec: spec, leftovers: isImplied ? nil : self.leftovers)

@@ -56,6 +56,10 @@ package struct JobSpec: Hashable, Sendable {
     package var maxInstances: UInt32?
     /// The generation of the stored template from which this specification was copied.
     package var templateGeneration: UInt64?
+    /// The hook that this job runs for another one, if Holdfast has made it.
+    ///
+    /// A record stores it only as a variable of the job.
+    @Incidental package var hook: JobKind.Hook? = nil
     /// A one-line summary of the job for operators.
     @ByteEqual package var summary: String?
     /// The exit codes that count as success, sorted and without duplicates.
@@ -88,16 +92,6 @@ package struct JobSpec: Hashable, Sendable {
         if case .command = self.reload { return true }
         return self.storedPlan != nil || self.port != nil || self.container != nil || self.isDaemon
             || !self.placement.addresses.isEmpty
-    }
-
-    /// Whether this specification is the `cluster_alerts` section.
-    package var isClusterAlerts: Bool { self.alertHooks.clusterDelay != nil }
-
-    /// Whether `command` runs under the specification's own key.
-    ///
-    /// It does not for a queue, a stored template or the cluster alerts.
-    package var hasOwnProcess: Bool {
-        self.queue == nil && self.maxInstances == nil && !self.isClusterAlerts
     }
 
     /// Whether the job has a number or a runtime directory, which it could share with another one.

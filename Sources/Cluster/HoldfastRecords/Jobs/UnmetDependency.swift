@@ -63,21 +63,6 @@ package struct UnmetDependency: Hashable, Sendable {
     }
 }
 
-extension JobSpec {
-    /// Whether dependents wait for this job to be ready, rather than for it to succeed.
-    package var isService: Bool {
-        guard self.schedule == nil else { return false }
-        if self.restart.condition == .always || self.port != nil { return true }
-        let plan = self.plan
-        // A timeout alone only limits the hooks.
-        let hasCondition = plan.ready.map { $0 != ReadinessCheck(timeout: $0.timeout) } == true
-        return hasCondition || plan.health != nil || plan.pidFile != nil
-    }
-
-    /// Whether the job runs until it has succeeded once, as a migration does.
-    package var isOneTime: Bool { self.schedule == nil && self.hasOwnProcess && !self.isService }
-}
-
 extension KeyRecord {
     /// Whether any run of the job's present definition has succeeded.
     private var hasSucceeded: Bool {
@@ -95,7 +80,7 @@ extension KeyRecord {
     ///
     /// A job that may restart, and was started again, may be a service without a readiness check.
     package var isComplete: Bool {
-        self.job?.spec.isOneTime == true && self.hasSucceeded
+        self.kind?.isDoneAfterSuccess == true && self.hasSucceeded
             && (self.job?.spec.restart.condition == .never || !self.shouldRun)
     }
 
@@ -104,7 +89,9 @@ extension KeyRecord {
     /// It is held, its one run was interrupted, or a rollback has restored it without the outcome of that run.
     package var hasUnknownOutcome: Bool {
         if self.idleReason == .held { return true }
-        guard self.idleReason == .finished, self.job?.spec.isOneTime == true else { return false }
+        guard self.idleReason == .finished, self.kind?.isDoneAfterSuccess == true else {
+            return false
+        }
         return self.lastOutcome.map { $0.status == .interrupted } ?? !self.hasSucceeded
     }
 
@@ -115,13 +102,14 @@ extension KeyRecord {
     package func keepsOutcome(changingTo spec: JobSpec) -> Bool {
         guard self.holder == nil, !self.shouldRun, self.job?.spec.hasSameWork(as: spec) == true
         else { return false }
-        if self.isComplete, spec.isOneTime { return true }
+        if self.isComplete, spec.kind.isDoneAfterSuccess { return true }
         // mutant c35UnknownOutcomeLasts: return false
-        return self.hasUnknownOutcome && (spec.isOneTime || spec.restart.condition == .never)
+        return self.hasUnknownOutcome
+            && (spec.kind.isDoneAfterSuccess || spec.restart.condition == .never)
     }
 
     /// Whether this is a one-time job that has yet to succeed under its present definition.
-    package var awaitsSuccess: Bool { self.job?.spec.isOneTime == true && !self.hasSucceeded }
+    package var awaitsSuccess: Bool { self.kind?.isDoneAfterSuccess == true && !self.hasSucceeded }
 
     /// Returns whether a new definition of a dependent must wait until this job has succeeded (C17).
     ///
@@ -218,7 +206,7 @@ extension KeyRecord {
         guard let job = self.job else { return .missing }
         // The old ticks of a job whose schedule was removed release no tick.
         let wasChained = tick != nil && self.schedule != nil
-        if !job.spec.isService, wasChained ? self.hasSucceeded : self.hasEverSucceeded {
+        if !job.kind.isAwaitedUntilReady, wasChained ? self.hasSucceeded : self.hasEverSucceeded {
             return nil
         }
         // A service satisfies its dependents without running only if it has finished its work.
@@ -227,8 +215,8 @@ extension KeyRecord {
         }
         guard job.isWanted else { return job.canStartOnDemand ? .notStarted : .stopped }
         guard self.idleReason == .none else { return .failed }
-        guard job.spec.hasOwnProcess else { return nil }
-        guard job.spec.isService else {
+        guard job.kind.hasOwnProcess else { return nil }
+        guard job.kind.isAwaitedUntilReady else {
             return self.isScheduled && self.holder == nil ? .awaitsTick : .notFinished
         }
         guard let holder = self.holder, holder.generation == job.generation,

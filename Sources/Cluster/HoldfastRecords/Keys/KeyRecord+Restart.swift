@@ -61,7 +61,7 @@ extension KeyRecord {
             details: details, isRelaunched: isRelaunched)
         if self.endTick(attempt) { return }
         guard let job = self.job else { return }
-        if job.spec.schedule != nil { return self.resumeAfterUnscheduledRun(at: report.endedAt) }
+        if job.kind == .scheduled { return self.resumeAfterUnscheduledRun(at: report.endedAt) }
         if isRelaunched, !job.spec.restart.condition.coversExits || self.isTemplateKey {
             self.delay = .zero
             return
@@ -90,7 +90,7 @@ extension KeyRecord {
             self.handleInterruption(job)
         }
         // C11: only the queue decides whether a task runs again.
-        if job.spec.task != nil { self.idleReason = .finished }
+        if job.kind == .task { self.idleReason = .finished }
         if report.termination == .neverStarted, holder.generation == job.generation || !wasComplete
         {
             // No process was executed, so the job must still run, regardless of its restart policy.
@@ -122,8 +122,8 @@ extension KeyRecord {
             endedAt: now, duration: duration)
         if self.endTick(attempt) { return }
         guard let job = self.job else { return }
-        if job.spec.schedule != nil { return self.resumeAfterUnscheduledRun(at: now) }
-        if holder.generation == job.generation || job.spec.task != nil {
+        if job.kind == .scheduled { return self.resumeAfterUnscheduledRun(at: now) }
+        if holder.generation == job.generation || job.kind == .task {
             self.handleInterruption(job)
         }
         self.backOffAfterLoss(job.spec.restart, duration: duration)

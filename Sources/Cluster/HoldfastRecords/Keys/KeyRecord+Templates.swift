@@ -23,10 +23,10 @@ extension Key {
 
 /// Stored templates, and the keys that callers start from them (C38).
 extension KeyRecord {
-    package var isTemplate: Bool { self.job?.spec.maxInstances != nil }
+    package var isTemplate: Bool { self.kind == .template }
 
     /// Whether the job is the copy of a stored template.
-    package var isTemplateKey: Bool { self.job?.spec.templateGeneration != nil }
+    package var isTemplateKey: Bool { self.kind == .templateKey }
 
     /// Whether the last run of a template's key has failed, and no later one is ready.
     package var isFailedTemplateKey: Bool {
@@ -35,7 +35,7 @@ extension KeyRecord {
 
     /// The job that this template gives to a new key, or `nil` if the record is not a template.
     package var specForKeys: JobSpec? {
-        guard let job = self.job, job.spec.maxInstances != nil else { return nil }
+        guard let job = self.job, job.kind == .template else { return nil }
         var spec = job.spec
         (spec.maxInstances, spec.templateGeneration) = (nil, job.generation)
         (spec.alertHooks, spec.summary) = (AlertHooks(), nil)

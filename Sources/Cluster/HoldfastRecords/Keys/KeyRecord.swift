@@ -137,18 +137,13 @@ package struct KeyRecord: StoredRecord, Hashable, Sendable {
     /// Whether the job should be running on some host.
     package var shouldRun: Bool {
         guard let job = self.job else { return false }
-        guard job.isWanted, self.idleReason == .none, job.spec.hasOwnProcess else { return false }
-        return job.spec.schedule == nil || self.schedule?.shouldRun == true
+        guard job.isWanted, self.idleReason == .none, job.kind.hasOwnProcess else { return false }
+        return job.kind != .scheduled || self.schedule?.shouldRun == true
     }
 
     /// Whether the job counts toward its host's load, for placement and for `holdfast balance`.
-    ///
-    /// Ticks, tasks, attached runs and the keys of a stored template do not, because they are short.
     package var countsAsLoad: Bool {
-        guard self.shouldRun, let spec = self.job?.spec, spec.templateGeneration == nil else {
-            return false
-        }
-        return spec.schedule == nil && spec.task == nil && spec.plan.attachSecret == nil
+        self.shouldRun && self.kind?.countsAsLoad == true
     }
 
     /// Whether the running job can move to another host.
@@ -157,7 +152,7 @@ package struct KeyRecord: StoredRecord, Hashable, Sendable {
     /// there. Neither can a migration (C35).
     package var isMovable: Bool {
         guard let job = self.job, self.countsAsLoad else { return false }
-        if self.mark?.hasDependent == true, job.spec.isOneTime { return false }
+        if self.mark?.hasDependent == true, job.kind.isDoneAfterSuccess { return false }
         // mutant c9AtMostOnceJobStays: true
         return job.spec.restart.condition != .never
     }

@@ -149,7 +149,7 @@ package enum KeyRecordChange: Hashable, Sendable {
     {
         var next = record ?? KeyRecord()
         // mutant c11SlotRefusesUsers: false
-        if next.task != nil, self.isForbiddenForSlot { return .keep(.declared) }
+        if next.kind == .task, self.isForbiddenForSlot { return .keep(.declared) }
         switch self {
         case .declare where next.mark?.isPending == true,
             .schedule(.declare) where next.mark?.isPending == true,
@@ -203,7 +203,7 @@ package enum KeyRecordChange: Hashable, Sendable {
                 return .keep(.already)
             }
             // An attached job cannot run without a client, and its client waits for only one run.
-            guard job.spec.plan.attachSecret == nil else { return .keep(.declared) }
+            guard job.kind != .attached else { return .keep(.declared) }
             next.endStop(at: now)
             job.isWanted = true
             if next.hasStoppedRun {
@@ -315,7 +315,7 @@ package enum KeyRecordChange: Hashable, Sendable {
             return .write(next)
         case .pauseQueue(let pause, let request):
             guard let job = next.job else { return .keep(.unknownKey) }
-            guard job.spec.queue != nil else { return .keep(.notScheduled) }
+            guard job.kind == .queue else { return .keep(.notScheduled) }
             if pause == nil { next.dropWindowPause() }
             guard next.queuePause != pause || next.window != record?.window else {
                 return .keep(.already)
@@ -339,7 +339,7 @@ package enum KeyRecordChange: Hashable, Sendable {
         switch self {
         case .declare, .remove, .start, .automatic, .restart, .schedule, .requestMove: true
         case .deploy, .pauseQueue, .stopTemplateKey, .window, .joiningWindow: true
-        case .run(let spec, _): spec.task == nil
+        case .run(let spec, _): spec.kind != .task
         case .stop, .claim, .claimWithoutDelay, .started, .free, .reap, .lock, .move: false
         }
     }
@@ -391,18 +391,18 @@ package enum KeyRecordChange: Hashable, Sendable {
     private static func run(
         _ spec: JobSpec, _ request: Nonce, counter: UInt64, _ next: inout KeyRecord
     ) -> Result {
-        let isCopy = spec.templateGeneration != nil
+        let isCopy = spec.kind == .templateKey
         guard var job = next.job else {
             return Self.declare(spec, request, isTransient: true, counter: counter, &next)
         }
         // A queue neither replaces an existing job nor is replaced by one.
-        guard spec.hasOwnProcess, job.spec.hasOwnProcess else { return .keep(.declared) }
+        guard spec.kind.hasOwnProcess, job.kind.hasOwnProcess else { return .keep(.declared) }
         if next.shouldRun, next.holder != nil { return .keep(.running) }
         // C14: a second sender of an alert, or a repeated request, must not run it again.
         if AlertJobRules.isSameMessage(spec, job.spec) { return .keep(.already) }
         guard job.isTransient else {
             guard !next.shouldRun else { return .keep(.already) }
-            guard !isCopy, spec.plan.attachSecret == nil,
+            guard !isCopy, spec.kind != .attached,
                 AutomaticJobChange.startForConnection.affects(next)
             else { return .keep(.declared) }
             if next.hasStoppedRun { job.generation += 1 }
@@ -429,7 +429,7 @@ package enum KeyRecordChange: Hashable, Sendable {
         _ next: inout KeyRecord
     ) -> Result {
         // A scheduled job must be defined with a `ScheduleChange`, which carries the current time.
-        guard spec.schedule == nil else { return .keep(.notWanted) }
+        guard spec.kind != .scheduled else { return .keep(.notWanted) }
         if let job = next.job, job.spec == spec, job.isTransient == isTransient, !isTransient {
             return .keep(.already)
         }
@@ -454,7 +454,7 @@ package enum KeyRecordChange: Hashable, Sendable {
         let generation = next.job?.generation ?? next.holder?.generation ?? 0
         let keepsRun = isSame && !(isWanted && next.hasStoppedRun)
         var nextGeneration = generation + (keepsRun ? 0 : 1)
-        if spec.maxInstances != nil {
+        if spec.kind == .template {
             // C38: a change spares the keys that run, but those of a deleted template must end.
             nextGeneration = next.isTemplate ? generation : max(generation + 1, counter)
         }
@@ -472,7 +472,7 @@ package enum KeyRecordChange: Hashable, Sendable {
     private static func restart(
         _ job: JobDefinition, _ request: Nonce, _ now: WallTime, _ next: inout KeyRecord
     ) -> Result {
-        guard job.spec.plan.attachSecret == nil else { return .keep(.declared) }
+        guard job.kind != .attached else { return .keep(.declared) }
         var job = job
         next.endStop(at: now)
         job.isWanted = true
@@ -558,7 +558,7 @@ extension KeyRecord {
     ///
     /// An attached job does not count, because its own client stops it.
     package var awaitsUser: Bool {
-        guard let job = self.job, job.spec.plan.attachSecret == nil else { return false }
+        guard let job = self.job, job.kind != .attached else { return false }
         return job.isStoppedByUser || self.idleReason == .gaveUp || self.idleReason == .held
     }
 
@@ -583,14 +583,15 @@ extension KeyRecord {
         // An alert that was given up is reported, and can be started again.
         let isOver = self.idleReason == .finished
         guard
-            spec.task != nil
+            spec.kind == .task
                 || isOver && AlertJobRules.isSameMessage(spec, spec)
         else { return }
         var rest = JobSpec(
             command: spec.command, user: spec.user, restart: RestartPolicy(condition: .never))
         rest.task = spec.task
+        rest.hook = spec.hook
         rest.role = spec.role
-        if spec.task == nil {
+        if spec.kind != .task {
             rest.environment = spec.environment.filter { $0.name.hasPrefix("HOLDFAST_ALERT") }
         }
         rest.leftovers = rest.absentLeftovers

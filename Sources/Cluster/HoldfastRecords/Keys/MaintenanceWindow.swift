@@ -41,7 +41,7 @@ package enum WindowChange: Hashable, Sendable {
             guard !job.isStoppedByUser, !record.isTemplateKey else { return .keep(.already) }
             next = record.after(.stop(request: request))
             // An attached job cannot be started again.
-            guard job.spec.plan.attachSecret == nil else { break }
+            guard job.kind != .attached else { break }
             next.schedule = record.schedule
             next.changeWindow(at: now) { $0.stop = job.isWanted ? .started : .idle }
         case .start:
@@ -61,7 +61,7 @@ package enum WindowChange: Hashable, Sendable {
 
 extension KeyRecord {
     /// Whether the key is a scheduled job or a queue.
-    package var canBePaused: Bool { self.isScheduled || self.job?.spec.queue != nil }
+    package var canBePaused: Bool { self.kind?.canBePaused == true }
 
     package var isStoppedByWindow: Bool {
         self.window?.stop != nil && self.job?.isStoppedByUser == true

@@ -21,7 +21,7 @@ package struct RunTotals: Hashable, Sendable {
 extension KeyRecord {
     /// Adds the last run to `totals`, after it has been decided whether the job runs again.
     mutating func addLastRunToTotals(of holder: Holder) {
-        guard let last = self.lastOutcome, self.task == nil else { return }
+        guard let last = self.lastOutcome, self.kind != .task else { return }
         var totals = self.totals ?? RunTotals()
         if self.job != nil, last.token > self.definitionToken {
             totals.definitionRuns.add(last, of: holder)

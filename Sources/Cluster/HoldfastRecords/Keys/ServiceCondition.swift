@@ -30,7 +30,7 @@ extension KeyRecord {
         guard let failure = self.holder?.failure, self.shouldRun,
             self.holder?.generation == self.job?.generation
         else { return nil }
-        return self.job?.spec.isService == true || self.isTemplateKey ? failure : nil
+        return self.kind?.isAwaitedUntilReady == true ? failure : nil
     }
 
     /// Returns whether `other` has the same run, and that run has neither become ready nor begun to stop.
@@ -76,7 +76,7 @@ extension KeyRecord {
 extension JobSpec {
     /// The health check that a run must pass once to be ready, which a tick or a task need not.
     package var awaitedHealthCheck: HealthCheck? {
-        self.schedule == nil && self.task == nil ? self.plan.initialHealthCheck : nil
+        self.kind.runsInTurns ? nil : self.plan.initialHealthCheck
     }
 
     /// The longest time that a run has to become ready, or `nil` if it is ready once it is executed.

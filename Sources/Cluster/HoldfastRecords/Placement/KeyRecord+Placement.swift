@@ -83,8 +83,8 @@ extension KeyRecord {
             self.totals?.definitionRuns = DefinitionRuns()
         }
         if !isSame || spec.restart.moveAfter == nil { self.hostFailures = JobFailuresByHost() }
-        if spec.queue == nil { self.queuePause = nil }
-        if spec.queue == nil, spec.schedule == nil { self.dropWindowPause() }
+        if spec.kind != .queue { self.queuePause = nil }
+        if !spec.kind.canBePaused { self.dropWindowPause() }
     }
 }
 

@@ -35,7 +35,7 @@ package struct QueueDispatcher: Sendable {
             queue: JobDefinition?, index: TaskIndex, hosts: [PlacementOrder.Candidate],
             entry: @escaping (EntryID) -> EntryRecord?, slot: @escaping (Key) -> KeyRecord?
         ) {
-            self.queue = queue?.spec.queue == nil ? nil : queue
+            self.queue = queue?.kind == .queue ? queue : nil
             (self.index, self.hosts, self.entry, self.slot) = (index, hosts, entry, slot)
         }
     }

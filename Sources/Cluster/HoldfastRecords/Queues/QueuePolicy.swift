@@ -111,7 +111,7 @@ extension JobSpec {
     /// It is `nil` if the tasks choose their program, or this is not a queue.
     package var taskProgram: [String]? {
         let command = self.container?.command ?? self.command
-        guard self.queue != nil, command.first?.isEmpty == false else { return nil }
+        guard self.kind == .queue, command.first?.isEmpty == false else { return nil }
         // The word after a shell's script is `$0`.
         let program = command[0].split(separator: "/").last ?? ""
         let isScript =

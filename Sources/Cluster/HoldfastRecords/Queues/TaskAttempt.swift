@@ -67,7 +67,7 @@ extension KeyRecord {
     /// Whether this key is a queue slot whose task has ended.
     ///
     /// Idle slots are hidden from users.
-    package var isIdleSlot: Bool { self.holder == nil && self.task != nil && !self.shouldRun }
+    package var isIdleSlot: Bool { self.holder == nil && self.kind == .task && !self.shouldRun }
 
     /// The highest turn that this slot has taken or skipped, or 0 if the key is not a slot.
     package var lastTurn: UInt64 {
@@ -117,7 +117,7 @@ extension KeyRecord {
         let lastTurn = self.lastTurn
         // mutant c11TurnIsTakenOnce: true
         guard task.assignment.turn > lastTurn else { return .keep(.declared) }
-        if isSkipped, self.task != nil {
+        if isSkipped, self.kind == .task {
             next.job?.spec.task?.skippedThrough = task.assignment.turn
             return .write(next)
         }

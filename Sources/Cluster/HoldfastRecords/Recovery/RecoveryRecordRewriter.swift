@@ -99,7 +99,7 @@ package struct RecoveryRecordRewriter: Sendable {
         self.sessionHosts.formUnion(lockEntries.map(\.session.host))
         if let holder = record.holder { self.sessionHosts.insert(holder.session.host) }
         var next = record
-        if record.task != nil {
+        if record.kind == .task {
             // The task is held in its own entry. Its slot must not start it.
             // mutant r8SlotsAreCleared: false
             if record.shouldRun { next.job?.isWanted = false }

@@ -50,7 +50,7 @@ extension KeyRecord {
 extension JobSpec {
     /// Whether the job's ticks follow a dependency, if that has a schedule.
     package var mayFollowDependency: Bool {
-        !self.dependencies.isEmpty && self.schedule != nil && self.placement.companion != .nobody
+        !self.dependencies.isEmpty && self.kind == .scheduled && self.placement.companion != .nobody
     }
 }
 

@@ -2,7 +2,7 @@ package import HoldfastCore
 
 /// Records the outcome of a tick when the holding that ran it ends (C7).
 extension KeyRecord {
-    package var isScheduled: Bool { self.job?.spec.schedule != nil }
+    package var isScheduled: Bool { self.kind == .scheduled }
 
     /// Returns whether a run may start at `now`.
     ///

@@ -133,7 +133,7 @@ struct DeploymentReport {
                 let spec = try? self.definitions[ByteEqualString(row.key)]?.storedSpec(
                     of: Key(row.key))
                 if row.runs == true,
-                    spec?.isMigration(hasDependent: row.status?.phase == .finished) == true
+                    spec?.kind.isMigration(hasDependent: row.status?.phase == .finished) == true
                 {
                     warn(row, "has run, which no revert takes back; the next 'apply' runs it again")
                 }

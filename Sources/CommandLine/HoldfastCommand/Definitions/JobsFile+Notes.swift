@@ -22,7 +22,7 @@ extension JobsFile {
     /// Returns a note for each scheduled job whose typical run time, as reported by the cluster,
     /// overlaps its next tick.
     func overlapNotes(_ client: HoldfastClient) throws -> [Diagnostic] {
-        guard self.jobs.contains(where: { $0.spec.schedule != nil }) else { return [] }
+        guard self.jobs.contains(where: { $0.spec.kind == .scheduled }) else { return [] }
         return self.overlapNotes(
             try client.send(.listTimers).timers.map { ($0.key, $0.typicalDurationSeconds) })
     }

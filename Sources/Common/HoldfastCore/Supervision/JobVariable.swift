@@ -26,6 +26,8 @@ package enum JobVariable {
 
     /// The message of an alert.
     package static let alertText = "HOLDFAST_ALERT_TEXT"
+    /// The number that a job has had, for the command of `on_renumber`.
+    package static let oldNumber = "HOLDFAST_OLD"
     /// The output that the runner must mask and add to that message.
     package static let alertOutput = "HOLDFAST_ALERT_OUTPUT"
 

@@ -73,7 +73,7 @@ struct RecordedLaunchTests {
             let spec = recording.stored.spec
             var expected = recording.launch
             // A container reports its start, as a service does.
-            if spec.runsOnce, spec.container == nil {
+            if spec.kind == .oneTime, spec.container == nil {
                 if expected.contains("daemon") { expected.remove("runner") }
                 expected.subtract(["daemon", "foreground", "service"])
             }
@@ -92,7 +92,8 @@ struct RecordedLaunchTests {
                 spec.restartsByItself
                 ? recording.file.contains("freeze_limit: 30s")
                 : recording.file.contains("freeze_limit: never")
-            guard !namesDefault, !(spec.runsOnce && recording.file.contains("leftovers: wait"))
+            guard !namesDefault,
+                !(spec.kind == .oneTime && recording.file.contains("leftovers: wait"))
             else { continue }
             #expect(EncodedJobSpec(spec).bytes == recording.stored.bytes, "\(recording.file)")
         }

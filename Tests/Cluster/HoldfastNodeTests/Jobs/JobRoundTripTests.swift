@@ -121,7 +121,7 @@ struct JobRoundTripTests {
     private func runOnce(_ jobs: Jobs, _ cluster: inout TestCluster, at host: HostName) throws {
         for (key, spec) in jobs {
             try self.change(key, .start, &cluster, at: host)
-            if spec.hasOwnProcess, spec.placement.isUnrestricted, spec.dependencies.isEmpty {
+            if spec.kind.hasOwnProcess, spec.placement.isUnrestricted, spec.dependencies.isEmpty {
                 if spec.schedule != nil {
                     try self.change(key, .schedule(.runNow(at: nil)), &cluster, at: host)
                 }

@@ -102,7 +102,7 @@ struct JobGenerator {
     mutating func job() -> JobSpec {
         var spec = self.fields()
         spec.checks = self.count.isMultiple(of: 4) ? [] : spec.applicableChecks
-        if spec.runsOnce { spec.restart.limit = nil }
+        if spec.kind == .oneTime { spec.restart.limit = nil }
         return spec.admitted
     }
 
@@ -142,7 +142,9 @@ struct JobGenerator {
                 spec.port?.extraPorts = [.init(name: "metrics", listen: 30_000 + self.count)]
             }
         }
-        if bytes <= 2000, spec.leftovers == spec.absentLeftovers, spec.port == nil, self.oneIn(6) {
+        if bytes <= 2000, spec.leftovers == (spec.kind == .scheduled ? .wait : .stop),
+            spec.port == nil, self.oneIn(6)
+        {
             var container = JobContainer(image: "localhost/app:1")
             container.command = self.command(bytes, limit: 100)
             container.volumes = [.init(source: "/srv/a", destination: "/a", options: ["ro"])]

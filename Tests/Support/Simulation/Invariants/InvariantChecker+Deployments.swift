@@ -123,7 +123,8 @@ extension InvariantChecker {
             if record.job?.spec.command != spec.command {
                 self.fail(.successIsTrue, "\(row.summary), but \(job.key) lacks its definition")
             }
-            guard !self.deployments.hasInterference, spec.isService, record.fence == row.number,
+            guard !self.deployments.hasInterference, spec.kind.isAwaitedUntilReady,
+                record.fence == row.number,
                 record.mark?.attempt.change != .keep, record.mark?.attempt.note == nil
             else { continue }
             self.noteUptime(of: job.key)
@@ -284,7 +285,7 @@ extension InvariantChecker {
                 let command = other.job?.spec.command
             else { continue }
             let isProven =
-                other.job?.spec.isOneTime == true
+                other.job?.spec.kind.isDoneAfterSuccess == true
                 ? self.deployments.provenCommands[dependency]?.contains(command) == true
                     || other.mark?.isRevert == true
                 : other.fence < mark.number

@@ -84,7 +84,7 @@ extension InvariantChecker {
         let needed =
             Duration.seconds(16) + .milliseconds(runs.longestCrashMilliseconds) * 2
             + (spec.plan.health?.watchdog ?? .zero)
-        return self.deployments.isCalm && spec.isService && row.batchCount == 1
+        return self.deployments.isCalm && spec.kind.isAwaitedUntilReady && row.batchCount == 1
             && self.deployments.readySince[key].map { self.now - $0 > needed } == true
     }
 

@@ -83,7 +83,7 @@ extension InvariantChecker {
         if record.job == nil, record.holder == nil { self.supervision.succeededTokens[key] = nil }
         let succeeded = self.supervision.succeededTokens[key]
         let hasSucceeded =
-            record.job?.spec.isService == false
+            record.job?.spec.kind.isAwaitedUntilReady == false
             ? succeeded != nil : record.idleReason == .finished && succeeded.map(isCurrent) == true
         let isReady = record.holder.map { $0.isReady && !$0.isStopping } == true
         if isReady && isCurrent(record.token) || hasSucceeded {

@@ -92,7 +92,7 @@ extension Simulation {
             spec.schedule = self.drawSchedule()
             spec.leftovers = .wait
         }
-        if spec.runsOnce { spec.restart.limit = nil }
+        if spec.kind == .oneTime { spec.restart.limit = nil }
         if self.laterRelease != nil, self.uniqueCounter.isMultiple(of: 2) {
             LaterRelease.addField(to: &spec)
         }

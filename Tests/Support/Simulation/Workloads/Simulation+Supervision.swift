@@ -98,7 +98,7 @@ extension Simulation {
             if self.random.chance(0.2) { plan.stopCommand = ["stop"] }
         }
         spec.plan = plan
-        if spec.runsOnce { spec.restart.limit = nil }
+        if spec.kind == .oneTime { spec.restart.limit = nil }
         behavior.defect = self.random.pick(defects)
     }
 }
