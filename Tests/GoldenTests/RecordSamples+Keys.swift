@@ -61,12 +61,13 @@ extension RecordSamples {
                 $0.move?.drain = 3
             },
             self.keyRecord("reverting") {
-                var (mark, target) = (
-                    DeploymentMark(7, .replace),
-                    DeploymentTarget(JobSpec(command: ["/bin/true"]), set: "a")
-                )
-                (target.isRestoration, target.lineage) = (true, RevisionLineage())
-                (mark.reverted, mark.target, mark.lastRevision) = (mark.attempt, target, 3)
+                var mark = DeploymentMark(7, .replace)
+                var target = DeploymentTarget(JobSpec(command: ["/bin/true"]), set: "a")
+                target.isRestoration = true
+                target.lineage = RevisionLineage()
+                mark.reverted = mark.attempt
+                mark.target = target
+                mark.lastRevision = 3
                 mark.reverted?.phase = .failed
                 mark.reverted?.failedRun = self.runOutcome(token: 5)
                 $0.mark = mark
@@ -129,17 +130,22 @@ extension RecordSamples {
     }
 
     func jobs() throws -> [EncodedSample] {
-        let (sequence, dump) = (try IDSequenceName("workers"), try Key("dump"))
+        let sequence = try IDSequenceName("workers")
+        let dump = try Key("dump")
         var queue = QueuePolicy()
-        (queue.concurrency, queue.retries) = (4, 5)
+        queue.concurrency = 4
+        queue.retries = 5
         queue.rateLimit = RateLimit(count: 100, period: .seconds(60))
-        (queue.timeout, queue.delivery) = (.seconds(60), .atMostOnce)
+        queue.timeout = .seconds(60)
+        queue.delivery = .atMostOnce
         return [
             self.job("minimal") { _ in },
             self.job("service") {
                 $0.command = ["/bin/sh", "-c", "echo ä"]
                 $0.environment = [EnvironmentVariable(name: "A", value: "x=y")]
-                ($0.directory, $0.user, $0.group) = ("/srv", "billing", "staff")
+                $0.directory = "/srv"
+                $0.user = "billing"
+                $0.group = "staff"
                 $0.placement = Placement(
                     require: [Label(name: "zone", value: "eu")],
                     prefer: [Label(name: "disk", value: "ssd")])
@@ -187,7 +193,9 @@ extension RecordSamples {
                 $0.needsListedAccount = true
             },
             self.job("listed-account") {
-                ($0.role, $0.user, $0.needsListedAccount) = (.operator, "app", true)
+                $0.role = .operator
+                $0.user = "app"
+                $0.needsListedAccount = true
             },
             self.job("disposable") {
                 $0.container = JobContainer(image: "nginx")
@@ -324,8 +332,12 @@ extension RecordSamples {
             self.schedule("state-minimal") { _ in },
             self.schedule("state") {
                 var run = UnfinishedTick(tick: self.time(2), isManual: true)
-                (run.attempt, run.losses, run.token, run.startedAt) = (4, 2, 8, self.time(3))
-                (run.cancellation, run.wasQueued) = (.replaced, true)
+                run.attempt = 4
+                run.losses = 2
+                run.token = 8
+                run.startedAt = self.time(3)
+                run.cancellation = .replaced
+                run.wasQueued = true
                 run.lastResult = self.tickRunResult(.exited(code: 1))
                 $0.run = run
                 $0.decidedThrough = self.time(4)
@@ -334,7 +346,8 @@ extension RecordSamples {
                     run: UnfinishedTick(tick: self.time(7)), result: self.tickRunResult(.lost))
                 $0.pause = SchedulePause(
                     since: self.time(8), until: self.time(9), note: "maintenance")
-                ($0.trimmedThrough, $0.resumedAt) = (self.time(1), self.time(2))
+                $0.trimmedThrough = self.time(1)
+                $0.resumedAt = self.time(2)
             },
             self.schedule("manual-run") {
                 var run = UnfinishedTick(tick: self.time(2), isManual: true)

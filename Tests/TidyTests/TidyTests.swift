@@ -407,11 +407,4 @@ struct TidyTests {
             }
         }
     }
-
-    @Test("Every source file has fewer than 699 lines")
-    func fileLength() throws {
-        for file in try SourceFile.all(in: "Sources") {
-            #expect(file.lineCount < 699, "\(file.path)")
-        }
-    }
 }

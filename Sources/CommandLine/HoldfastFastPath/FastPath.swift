@@ -144,7 +144,7 @@ package struct FastPath {
         let isInside = grant.text("state") == "inside"
         let isTracked = grant.text("containment") == "cgroup"
         // On a terminal, `holdfast-cli` warns about a lock without a cgroup.
-        guard isInside || grant.text("state") == "held" && grant.text("id") != nil,
+        guard isInside || (grant.text("state") == "held" && grant.text("id") != nil),
             isTracked || isInside || isatty(STDERR_FILENO) == 0,
             (try? child.resume(key: key, token: token, asSubreaper: !isTracked)) != nil
         else { return nil }

@@ -63,7 +63,8 @@ final class ListenersTests {
     private func makeSocket(for address: SocketAddress) -> CInt {
         let type = CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue)
         let descriptor = socket(address.protocol.rawValue, type, 0)
-        var (yes, timeout) = (CInt(1), timeval(tv_sec: 20, tv_usec: 0))
+        var yes = CInt(1)
+        var timeout = timeval(tv_sec: 20, tv_usec: 0)
         setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &yes, 4)
         setsockopt(descriptor, SOL_SOCKET, SO_RCVTIMEO, &timeout, 16)
         return descriptor

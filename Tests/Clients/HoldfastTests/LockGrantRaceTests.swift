@@ -22,7 +22,8 @@ struct LockGrantRaceTests {
         try await Task(executorPreference: PausableExecutor()) {
             let server = try TestServer()
             defer { server.stop() }
-            let (isHeld, mayFinish) = (AsyncLatch(), AsyncLatch())
+            let isHeld = AsyncLatch()
+            let mayFinish = AsyncLatch()
             async let holder: Void = HoldfastClient(socket: server.socket).withLock("k") { _ in
                 isHeld.signal()
                 await mayFinish.wait()
@@ -140,7 +141,8 @@ struct LockGrantRaceTests {
     func releaseDuringReconnection() async throws {
         let server = try TestServer()
         defer { server.stop() }
-        let (isHeld, mayFinish) = (AsyncLatch(), AsyncLatch())
+        let isHeld = AsyncLatch()
+        let mayFinish = AsyncLatch()
         async let holder: Void = HoldfastClient(socket: server.socket).withLock("k") { _ in
             isHeld.signal()
             await mayFinish.wait()

@@ -65,7 +65,8 @@ struct AlertControllerTests {
                 cache.health.status.peers = self.hosts.map {
                     .init(host: $0, sinceLastMessage: .zero)
                 }
-                (cache.health.isCacheComplete, cache.health.knowsClusterTime) = (true, true)
+                cache.health.isCacheComplete = true
+                cache.health.knowsClusterTime = true
                 cache.health.openSession = SessionID(host: host, epoch: 1)
                 let manager = ControllerManager(
                     .init(hookPrefix: "alerts/"),
@@ -119,7 +120,8 @@ struct AlertControllerTests {
         mutating func write(_ entry: EntryID, _ value: [UInt8]?) {
             var record = EntryRecord()
             self.counter += 1
-            (record.token, record.value) = (self.counter, value)
+            record.token = self.counter
+            record.value = value
             let before = self.entries.updateValue(record, forKey: entry)
             self.learn(.entry(entry, before: before, now: self.chosen(record)))
         }
@@ -135,7 +137,9 @@ struct AlertControllerTests {
         mutating func fail(_ key: Key) {
             let outcome = self.failure()
             self.change(key) {
-                ($0.token, $0.lastOutcome, $0.idleReason) = (outcome.token, outcome, .finished)
+                $0.token = outcome.token
+                $0.lastOutcome = outcome
+                $0.idleReason = .finished
             }
         }
 
@@ -176,7 +180,8 @@ struct AlertControllerTests {
         }
 
         private mutating func reconcile(_ host: Int) {
-            let (cache, now) = (self.agents[host].cache, self.now)
+            let cache = self.agents[host].cache
+            let now = self.now
             guard self.agents[host].manager.nextWakeUp(after: now) == .zero else { return }
             for effect in self.agents[host].manager.reconcile(cache, at: now) {
                 if host == 0, self.requestsUntilCrash == 0 { return self.set(0, isUp: false) }
@@ -203,7 +208,8 @@ struct AlertControllerTests {
     private var voters = Voters()
 
     init() throws {
-        (self.job, self.queue) = (try Key("job"), try Key("pay"))
+        self.job = try Key("job")
+        self.queue = try Key("pay")
         self.voters.declare(self.queue) { $0.queue = QueuePolicy() }
     }
 
@@ -289,7 +295,8 @@ struct AlertControllerTests {
     mutating func pause() {
         let start = WallTime(milliseconds: 1_000_000)
         self.voters.declare(self.job) {
-            ($0.schedule, $0.alertHooks.expectedEvery) = (.init(.cron(["0 0 1 1 *"])), .seconds(20))
+            $0.schedule = .init(.cron(["0 0 1 1 *"]))
+            $0.alertHooks.expectedEvery = .seconds(20)
         }
         self.voters.change(self.job) {
             $0.schedule = ScheduleState(since: start)

@@ -81,7 +81,8 @@ struct EntryTests {
         var cluster = try TestCluster.serving()
         #expect(self.value(cluster.perform(self.putRequest("0"), at: self.a)) == "0")
         cluster.run(for: .milliseconds(100))
-        let (a, isProposed) = (self.a, SharedFlag())
+        let a = self.a
+        let isProposed = SharedFlag()
         cluster.shouldDeliver = { envelope, from, to in
             if from == a, case .accept = envelope.message { isProposed.isSet = true }
             guard to == a, isProposed.isSet else { return true }

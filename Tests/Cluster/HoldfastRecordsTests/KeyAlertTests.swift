@@ -125,14 +125,14 @@ struct KeyAlertTests {
 
     @Test("An alert can wait for several failures in a row")
     func failuresInARow() {
-        let (good, bad) = (Self.tick(.exited(code: 0)), Self.tick(.exited(code: 1)))
+        let good = Self.tick(.exited(code: 0))
+        let bad = Self.tick(.exited(code: 1))
         #expect(Self.scheduled([bad, good, bad]).alert(at: Self.now, afterFailures: 2) == nil)
         #expect(
             Self.scheduled([good, bad, bad]).alert(at: Self.now, afterFailures: 2)?.kind == .failed)
         var service = Fixture.defined {
-            ($0.lastOutcome, $0.restarts) = (
-                Fixture.runOutcome(5, .exited(code: 3), .spontaneous), 1
-            )
+            $0.lastOutcome = Fixture.runOutcome(5, .exited(code: 3), .spontaneous)
+            $0.restarts = 1
         }
         #expect(service.alert(at: Self.now, afterFailures: 2)?.kind != .restarting)
         service.restarts = 2

@@ -17,7 +17,8 @@ struct CrontabImportTests {
             0 5 * * * root X=1 su alice -c /opt/e.sh
             """
         let jobs = try ImportFixture(.crontab, ["-": crontab]) {
-            ($0.isSystemCrontab, $0.user) = (true, "root")
+            $0.isSystemCrontab = true
+            $0.user = "root"
         }.jobs.map(\.spec)
         #expect(jobs.map(\.user) == ["alice", "alice", "root", "root", "root"])
         #expect(jobs.prefix(2).map(\.environment.count) == [0, 1] && jobs[1].directory == "/usr")

@@ -8,7 +8,8 @@ struct RunFailureTests {
     private static let exit = GuardEvent.mainExited(slot: 0, .exited(code: 0), isEmpty: true)
 
     private static func launched(hasRunner: Bool) -> SimulatedGuard {
-        var (simulated, spec) = (SimulatedGuard.leased(), GuardSamples.launchSpec())
+        var simulated = SimulatedGuard.leased()
+        var spec = GuardSamples.launchSpec()
         spec.plan = hasRunner ? [1] : []
         simulated.launch(spec)
         _ = simulated.popReports()

@@ -36,7 +36,8 @@ struct FuzzTarget: Sendable {
     var seeds: @Sendable () throws -> [[UInt8]] = { [] }
 
     init(name: String, _ roundTrip: @escaping @Sendable ([UInt8]) throws -> [UInt8]?) {
-        (self.name, self.roundTrip) = (name, roundTrip)
+        self.name = name
+        self.roundTrip = roundTrip
     }
 
     /// Returns this target with the samples of golden files as its seeds, which `convert` turns into inputs.

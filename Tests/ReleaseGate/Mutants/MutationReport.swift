@@ -72,7 +72,9 @@ enum MutationReport {
     }
 
     private static func printTotals() {
-        var (randomized, scenarios, units) = (0, 0, 0)
+        var randomized = 0
+        var scenarios = 0
+        var units = 0
         for test in MutationTest.all {
             switch test.kind {
             case .randomized, .sequences: randomized += 1

@@ -282,7 +282,8 @@ extension MutationTest {
     private static let deploymentSteps: [MutationTest] = [
         Self.unit(.c25RevisionIsCompared, "staging compares the named revision", .revisions) {
             var staging = DeploymentStep.MarkParameters()
-            (staging.owner, staging.expectedRevision) = (1, 7)
+            staging.owner = 1
+            staging.expectedRevision = 7
             return Self.changed(Self.deployed(), by: 2, .stage(.delete, staging)) == nil
         },
         Self.unit(.c25DeletionNamesRevision, "a deletion compares the saved revision", .revisions) {

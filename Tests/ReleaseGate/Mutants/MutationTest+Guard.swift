@@ -75,8 +75,10 @@ extension MutationTest {
     private static func runnerEffects(
         of events: [GuardEvent], at milliseconds: Int64 = 1
     ) -> [GuardEffect] {
-        var (machine, spec) = (Self.guardMachine(running: false), Self.launchSpec(5))
-        (spec.plan, spec.mustStayInForeground) = ([1], true)
+        var machine = Self.guardMachine(running: false)
+        var spec = Self.launchSpec(5)
+        spec.plan = [1]
+        spec.mustStayInForeground = true
         _ = machine.receive(.request(.launch(spec)), at: Self.clockReading(0))
         _ = machine.receive(.launched(slot: 0, processID: 100), at: Self.clockReading(0))
         return events.map { machine.receive($0, at: Self.clockReading(milliseconds)) }.last ?? []
@@ -303,7 +305,8 @@ extension MutationTest {
                 Self.scenario(
                     mutant, "a job takes all of K to freeze or die",
                     configure: {
-                        ($0.plan.slowKills, $0.plan.slowKillDuration) = (1, $0.lease.killDuration)
+                        $0.plan.slowKills = 1
+                        $0.plan.slowKillDuration = $0.lease.killDuration
                     },
                     { scenario in
                         scenario.simulation.isolate(scenario.holder, for: .seconds(8))

@@ -50,7 +50,8 @@ struct AlertHookJobBuilder {
 
     /// Returns the failed run, if the alert may have its output.
     private func readableRun(_ update: AlertPolicy.Update) -> RunID? {
-        let (token, key) = (update.state.token, self.slot(of: update) ?? update.key)
+        let token = update.state.token
+        let key = self.slot(of: update) ?? update.key
         // The hook runs as the job's user, who must not see the output of runs under another user.
         let host = update.state.host.flatMap { try? HostName($0) }
         guard host.map(self.node.cache.hosts.contains) != false,
@@ -98,9 +99,11 @@ struct AlertHookJobBuilder {
             return completion("")
         }
         let key = self.slot(of: update) ?? update.key
-        var (tail, formatter) = (OutputTail(limit: Self.excerptBytes), LogTextFormatter())
+        var tail = OutputTail(limit: Self.excerptBytes)
+        var formatter = LogTextFormatter()
         func append(_ event: LogStreamEvent) { tail.append(formatter.bytes(of: event)) }
-        var (isFinished, cancel) = (false, Cancellation?.none)
+        var isFinished = false
+        var cancel = Cancellation?.none
         let end = {
             guard !isFinished else { return }
             isFinished = true
@@ -133,7 +136,8 @@ struct AlertHookJobBuilder {
     static func job(
         _ message: AlertPolicy.Message, id: String, _ output: [Key: String]
     ) -> JobSpec {
-        let (updates, first) = (message.updates, message.updates[0])
+        let updates = message.updates
+        let first = message.updates[0]
         let isRecovery = first.state.isOver
         var alertVariables = [
             ("ALERT", isRecovery ? "recovery" : "failure"), ("ALERT_ID", id),
@@ -153,7 +157,7 @@ struct AlertHookJobBuilder {
             spec.environment.filter { !$0.name.hasPrefix("HOLDFAST_ALERT") } + alertVariables
         // The job's user, directory or environment may itself be the cause of the failure.
         let hasAccount = ![.unknownAccount, .accountNotAllowed, .operatorNotAllowed].contains(cause)
-        if cause == .environmentNotAllowed || !hasAccount && spec.user != nil {
+        if cause == .environmentNotAllowed || (!hasAccount && spec.user != nil) {
             environment = alertVariables
         }
         var job = JobSpec(
@@ -187,7 +191,8 @@ struct AlertHookJobBuilder {
     }
 
     private static func subject(of message: AlertPolicy.Message) -> String {
-        let (updates, first) = (message.updates, message.updates[0])
+        let updates = message.updates
+        let first = message.updates[0]
         var subject = first.key.text
         if updates.count > 1 {
             subject =
@@ -226,7 +231,8 @@ struct AlertHookJobBuilder {
         if updates[0].spec.kind == .clusterAlerts {
             return text + "\nFor details, run:\n    holdfast status\n    holdfast alert list\n"
         }
-        let (key, state) = (updates[0].key, updates[0].state)
+        let key = updates[0].key
+        let state = updates[0].state
         if state.isDeleted == true { return text }
         if updates[0].spec.kind == .queue {
             return text + "\nFor details, run:\n    holdfast queue list \(shell: key) --failed\n"

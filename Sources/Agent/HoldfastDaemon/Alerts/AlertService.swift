@@ -32,7 +32,8 @@ final class AlertService {
         }
         router.handle(.getSilence) { self.readSilence(of: $0[.key], $0.reply) }
         router.handle(.silence) { request in
-            let (key, duration) = (request[.key], request[.silenceDuration])
+            let key = request[.key]
+            let duration = request[.silenceDuration]
             self.silence(
                 key, for: duration, note: request[.note] ?? "",
                 request.audited("silence --for \(DurationFormat.format(duration))", key: key))
@@ -58,8 +59,11 @@ final class AlertService {
     // MARK: Listing
 
     func list() -> AlertList {
-        let (cache, now, time) = (self.node.cache, NodeDriver.now(), self.now)
-        let (candidates, settings) = (cache.candidates(at: now), ControllerDriver.defaultSettings)
+        let cache = self.node.cache
+        let now = NodeDriver.now()
+        let time = self.now
+        let candidates = cache.candidates(at: now)
+        let settings = ControllerDriver.defaultSettings
         var list = AlertList()
         for (key, cached) in cache.keys where cached.record.job?.spec.alertHooks.isEmpty == false {
             list.alerts += cache.alertStatuses(

@@ -83,6 +83,6 @@ final class ClusterSummaryCache {
         let deletedQueues = cache.tasks.filter { !$1.isDone && !cache.queueKeys.contains($0) }
         return DashboardPage.Cluster(
             status: status, hosts: hosts, keys: keys, deletedQueues: deletedQueues.keys.sorted(),
-            isComplete: cache.isComplete || status.quorum.ok && cache.health.isCacheComplete)
+            isComplete: cache.isComplete || (status.quorum.ok && cache.health.isCacheComplete))
     }
 }

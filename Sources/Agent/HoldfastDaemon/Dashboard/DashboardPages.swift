@@ -115,7 +115,7 @@ final class DashboardPages {
                 let job = self.node.cache.keys[key]?.record.job
                 let isRun = event.kind == .started || event.kind == .ended
                 return ReservedKeyPrefixes.contains(key.text)
-                    || isRun && (job == nil || job?.kind == .scheduled)
+                    || (isRun && (job == nil || job?.kind == .scheduled))
             } ?? false
         default: false
         }
@@ -250,9 +250,9 @@ final class DashboardPages {
         var details = DashboardPage.JobDetails(job: job)
         details.events = self.recentEvents(of: key, request)
         details.denial = request.denial
-        let time = self.node.cache.clusterTime(at: NodeDriver.now())
-        details.silence = AlertService.describe(
-            self.node.cache.alerts.silences[key], of: key, at: time)
+        let cache = self.node.cache
+        let time = cache.clusterTime(at: NodeDriver.now())
+        details.silence = AlertService.describe(cache.alerts.silences[key], of: key, at: time)
         if request.hidesUsers { details.silence?.note = nil }
         if var spec = self.node.cache.keys[key]?.record.job?.spec,
             request.redaction.seesSecrets || request.redaction.owns(jobOf: spec.user)
@@ -348,7 +348,8 @@ final class DashboardPages {
 
     private func task(_ request: DashboardRequest) throws {
         guard request.redaction.seesSecrets else { throw request.denied("cannot show the task") }
-        let (queue, id) = (try request.key("key"), try request.key("id"))
+        let queue = try request.key("key")
+        let id = try request.key("id")
         guard let task = self.services.queues.cachedTask(id, in: queue) else {
             throw APIFailure(
                 status: 404, summary: "cannot find task '\(id)'",

@@ -21,7 +21,8 @@ extension DeploymentService {
         onFailure: @escaping (APIFailure) -> Void,
         then body: @escaping () -> Cancellation
     ) -> Cancellation {
-        var (isCancelled, cancel) = (false, Cancellation?.none)
+        var isCancelled = false
+        var cancel = Cancellation?.none
         func run(_ plan: JobSetPlan?) {
             guard !isCancelled else { return }
             // A job in the way usually means that the request has the wrong sets.

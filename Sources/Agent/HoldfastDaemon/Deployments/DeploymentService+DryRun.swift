@@ -16,7 +16,8 @@ extension DeploymentService {
         _ redaction: RedactionPolicy, asking hosts: PrerequisiteService?
     ) {
         var batch = batch
-        (batch.isDryRun, batch.continues) = (true, nil)
+        batch.isDryRun = true
+        batch.continues = nil
         if batch.sets == nil {
             batch.sets = JobSets(
                 [], declaring: batch.jobs.filter { $0.target.action == .define }.map(\.key))
@@ -106,12 +107,12 @@ extension DeploymentService {
     )
         -> PlanDocument.Job?
     {
-        let (key, old) = (request.key, record.job?.spec)
+        let key = request.key
+        let old = record.job?.spec
         let change = request.target.change(of: record.job)
         var job = PlanDocument.Job(key: key.text, outcome: .init(change))
-        (job.revision, job.previousSet) = (
-            record.job?.revision?.number, request.target.previousSet(of: record.job)
-        )
+        job.revision = record.job?.revision?.number
+        job.previousSet = request.target.previousSet(of: record.job)
         if let mark = record.mark, mark.isPending, mark.attempt.change != .keep {
             job.notes.append(
                 "deployment \(mark.number) will change it, unless 'apply' supersedes that; see 'holdfast show \(shell: key)'"

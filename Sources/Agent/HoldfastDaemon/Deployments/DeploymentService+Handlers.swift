@@ -13,7 +13,8 @@ extension DeploymentService {
         prerequisites: PrerequisiteService
     ) {
         router.handle(.applyJobs) { request in
-            let (role, rights) = (request.role, PrivilegeEscalationCheck(for: request, policy))
+            let role = request.role
+            let rights = PrivilegeEscalationCheck(for: request, policy)
             let isFree = self.node.cache.isFreeSequence
             request.decode(inBackground: true) { body in
                 let batch = try Self.request(body, as: role, isFree)
@@ -31,10 +32,10 @@ extension DeploymentService {
             }
         }
         router.handle(.planJobs) { request in
-            let (role, rights) = (request.role, PrivilegeEscalationCheck(for: request, policy))
-            let (isFree, mayWrite) = (
-                self.node.cache.isFreeSequence, request.access.mayWrite(request.peer)
-            )
+            let role = request.role
+            let rights = PrivilegeEscalationCheck(for: request, policy)
+            let isFree = self.node.cache.isFreeSequence
+            let mayWrite = request.access.mayWrite(request.peer)
             request.decode(inBackground: true) { body -> (DeploymentRequest, APIFailure?) in
                 let batch = try Self.request(body, as: role, isFree)
                 do throws(APIFailure) {
@@ -171,7 +172,8 @@ extension DeploymentService {
                     key, DeploymentTarget(spec, set: job.set ?? defaultSet),
                     ifRevision: job.ifRevision))
         }
-        let (pruned, defined) = (body.prune ?? [], Set(specs.map(\.0)))
+        let pruned = body.prune ?? []
+        let defined = Set(specs.map(\.0))
         for (index, key) in try JobService.keys(pruned.map(\.key), in: "prune", field: ".key")
             .enumerated()
         {
@@ -184,7 +186,8 @@ extension DeploymentService {
             throw .invalidBody("options", "only the first batch of a deployment can set them")
         }
         var request = Self.request(try Self.options(body.options, .apply, as: role), jobs)
-        (request.continues, request.isLast) = (body.deployment, body.more != true)
+        request.continues = body.deployment
+        request.isLast = body.more != true
         if let sets = body.sets { request.sets = try Self.sets(sets, of: request) }
         return request
     }
@@ -199,10 +202,11 @@ extension DeploymentService {
             }
             return Set(keys)
         }
-        guard body.keys != nil || request.isLast && request.continues == nil else {
+        guard body.keys != nil || (request.isLast && request.continues == nil) else {
             throw .invalidBody("sets.keys", "each of several batches must list the keys of all")
         }
-        let (names, adopted) = (body.names ?? [], body.adopt ?? [])
+        let names = body.names ?? []
+        let adopted = body.adopt ?? []
         if let why = (names + adopted).lazy.compactMap(JobRevisionInfo.validationError(forSet:))
             .first
         {
@@ -214,10 +218,10 @@ extension DeploymentService {
         guard adopted.isEmpty || !sets.names.isEmpty else {
             throw .invalidBody("sets.adopt", "the request has no set that could adopt another")
         }
-        (sets.adopted, sets.counted) = (
-            Set(adopted.map { ByteEqualString($0) }), try keys(body.counted, "counted")
-        )
-        (sets.prunes, sets.overrides) = (body.prune == true, body.overrides == true)
+        sets.adopted = Set(adopted.map { ByteEqualString($0) })
+        sets.counted = try keys(body.counted, "counted")
+        sets.prunes = body.prune == true
+        sets.overrides = body.overrides == true
         return sets
     }
 
@@ -239,7 +243,8 @@ extension DeploymentService {
             return .milliseconds(Int64((seconds * 1000).rounded()))
         }
         var options = Deployment.Options(kind)
-        (options.role, options.revertsOnFailure) = (role, body?.autoRevert == true)
+        options.role = role
+        options.revertsOnFailure = body?.autoRevert == true
         guard kind == .apply || !options.revertsOnFailure else {
             throw .invalidBody("options.auto_revert", "only PUT /v1/jobs accepts it")
         }

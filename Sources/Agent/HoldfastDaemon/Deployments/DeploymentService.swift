@@ -43,9 +43,9 @@ final class DeploymentService {
     static func summary(ofRefused request: DeploymentRequest) -> String {
         let verb = request.options.kind == .undo ? "roll back" : request.options.kind.verb
         let count = request.jobs.count
-        return "cannot \(verb) "
-            + (request.continues != nil || request.sets != nil && count < 2
-                ? "the jobs" : count == 1 ? "the job" : "any of the \(count) jobs")
+        let mayHaveOthers = request.continues != nil || (request.sets != nil && count < 2)
+        if mayHaveOthers { return "cannot \(verb) the jobs" }
+        return "cannot \(verb) " + (count == 1 ? "the job" : "any of the \(count) jobs")
     }
 
     private func finish(
@@ -77,7 +77,8 @@ final class DeploymentService {
                 }
                 var row = ApplyResult.JobResult(key: effect.key.text, outcome: .init(effect.change))
                 row.revision = effect.change == .keep && effect.revision > 0 ? effect.revision : nil
-                (row.previousSet, row.error) = (effect.previousSet, effect.reasonToKeep)
+                row.previousSet = effect.previousSet
+                row.error = effect.reasonToKeep
                 row.restoredRevision = request.jobs.dropFirst(index).first?.restoredRevision
                 row.typicalDurationSeconds =
                     self.node.cache.keys[effect.key]?.record.schedule?.typicalRunDuration?.inSeconds
@@ -285,8 +286,10 @@ final class DeploymentService {
         for number: UInt64, within timeout: Duration?, until isDone: @escaping (Deployment) -> Bool,
         _ completion: @escaping ReplyHandler<Deployment>
     ) -> Cancellation {
-        let (loop, summary) = (self.node.loop, "cannot read deployment \(number)")
-        let (start, deadline) = (loop.now, loop.now + TimeAmount(timeout ?? .zero))
+        let loop = self.node.loop
+        let summary = "cannot read deployment \(number)"
+        let start = loop.now
+        let deadline = loop.now + TimeAmount(timeout ?? .zero)
         var isCancelled = false
         func handle(_ row: Deployment, isCached: Bool) {
             guard !isDone(row), loop.now < deadline else { return completion(.success(row)) }

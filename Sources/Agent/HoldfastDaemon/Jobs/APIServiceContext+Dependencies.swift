@@ -29,7 +29,7 @@ extension APIServiceContext {
             !self.node.isCacheComplete
             && jobs.contains {
                 $1.port?.hasListener == true || !$1.placement.addresses.isEmpty
-                    || $0.template != nil && $1.port != nil
+                    || ($0.template != nil && $1.port != nil)
             }
         guard
             validatesAgain || !restricted.isEmpty
@@ -38,7 +38,8 @@ extension APIServiceContext {
             return body()
         }
         var graph = DependencyGraph(jobs)
-        var (isCancelled, cancelBody) = (false, Cancellation?.none)
+        var isCancelled = false
+        var cancelBody = Cancellation?.none
         func advance() {
             guard !isCancelled else { return }
             let keys = Array(graph.unresolvedKeys.prefix(Self.dependencyReadConcurrency))
@@ -74,7 +75,8 @@ extension APIServiceContext {
                     cancelBody = body()
                 }
             }
-            var (remaining, failure) = (keys.count, APIFailure?.none)
+            var remaining = keys.count
+            var failure = APIFailure?.none
             for key in keys {
                 self.node.request(.read(key)) { response in
                     if case .chosen(let record) = response {
@@ -142,11 +144,13 @@ extension APIServiceContext {
     private func interruptionFailure(_ jobs: [(Key, JobSpec)], in deployment: UInt64?)
         -> APIFailure?
     {
-        let (cache, now) = (self.node.cache, NodeDriver.now())
+        let cache = self.node.cache
+        let now = NodeDriver.now()
         let changed = jobs.filter {
             cache.keys[$0]?.record.job?.spec.isRunEquivalent(to: $1) != true
         }
-        let (newSpecs, named) = (Dictionary(changed) { $1 }, Set(jobs.map(\.0)))
+        let newSpecs = Dictionary(changed) { $1 }
+        let named = Set(jobs.map(\.0))
         let candidates = cache.candidates(at: now)
         func isLasting(_ obstacle: UnmetDependency) -> Bool {
             // A new definition runs at once, unless a user has stopped the job.

@@ -42,7 +42,8 @@ extension APIServiceContext {
 extension ClusterCache {
     /// Describes the maintenance window that is open at `time`, if there is one.
     func maintenanceWindow(at time: WallTime) -> StatusDocument.Window? {
-        var (window, longest) = (StatusDocument.Window(), SchedulePause?.none)
+        var window = StatusDocument.Window()
+        var longest = SchedulePause?.none
         for (_, cached) in self.keys where cached.record.window != nil {
             if cached.record.isStoppedByWindow { window.stopped += 1 }
             guard let pause = cached.record.window?.pause, pause.lasts(beyond: time) else {

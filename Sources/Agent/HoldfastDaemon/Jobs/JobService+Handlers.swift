@@ -22,7 +22,9 @@ extension JobService {
                     self.reply(to: $0)))
         }
         router.handle(.stopJob) {
-            let (key, wait, reply) = ($0[.key], $0[.wait], self.reply(to: $0))
+            let key = $0[.key]
+            let wait = $0[.wait]
+            let reply = self.reply(to: $0)
             guard let token = $0[.stoppedRun] else {
                 let isWindow = $0[.inWindow]
                 return $0.cancelOnDisconnect(
@@ -143,10 +145,11 @@ extension JobService {
         policy: HostJobLaunchPolicy
     ) {
         router.handle(.runJob) { request in
-            let (key, rights) = (request[.key], PrivilegeEscalationCheck(for: request, policy))
-            let (role, owner, requiresReady) = (
-                request.role, request[.attach], request[.requireReady]
-            )
+            let key = request[.key]
+            let rights = PrivilegeEscalationCheck(for: request, policy)
+            let role = request.role
+            let owner = request[.attach]
+            let requiresReady = request[.requireReady]
             let isFree = self.node.cache.isFreeSequence
             request.decode(inBackground: role == .operator) { body in
                 var job = try Self.job(body, of: key, fieldPath: "")
@@ -265,7 +268,8 @@ extension JobService {
         guard names.count <= Limits.jobsPerCall else {
             throw .invalidBody(list, "a request can contain at most \(Limits.jobsPerCall) \(list)")
         }
-        var (keys, seen) = ([Key](), Set<Key>())
+        var keys = [Key]()
+        var seen = Set<Key>()
         for (index, name) in names.enumerated() {
             do throws(InvalidName) {
                 keys.append(try Key(name))
@@ -301,10 +305,18 @@ extension KeyDocument {
     fileprivate var location: KeyDocument {
         guard self.lock == nil else { return self }
         var document = self
-        (document.job, document.set, document.description, document.tasks) = (nil, nil, nil, nil)
-        (document.waitingFor, document.blockedBy, document.last) = (nil, nil, nil)
-        (document.reason, document.warning, document.statusText) = (nil, nil, nil)
-        (document.deployment, document.work) = (nil, nil)
+        document.job = nil
+        document.set = nil
+        document.description = nil
+        document.tasks = nil
+        document.waitingFor = nil
+        document.blockedBy = nil
+        document.last = nil
+        document.reason = nil
+        document.warning = nil
+        document.statusText = nil
+        document.deployment = nil
+        document.work = nil
         document.failure?.message = "the job has failed"
         return document
     }

@@ -22,7 +22,8 @@ extension JobService {
         // A host with an incomplete cache knows where the job runs only while it is subscribed to
         // the key.
         let unsubscribe = query.follow ? self.node.subscribe(to: key) : {}
-        var (isCancelled, stopStream) = (false, Cancellation?.none)
+        var isCancelled = false
+        var stopStream = Cancellation?.none
         let history = NodeRequest.readEntry(RevisionHistory.entry(of: key), within: nil)
         func read(_ completion: @escaping (NodeResponse) -> Void) {
             self.context.readWithTemplate(key) { response in

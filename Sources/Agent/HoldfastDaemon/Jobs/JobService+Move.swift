@@ -63,10 +63,12 @@ extension JobService {
         if let lock = record?.lock { throw .isLock("cannot move '\(key)'", key, lock) }
         guard var record, record.job != nil else { throw self.context.unknownKey(key) }
         if let failure = Self.immovableError(key, record) { throw failure }
-        let (cache, now) = (self.node.cache, NodeDriver.now())
+        let cache = self.node.cache
+        let now = NodeDriver.now()
         let current = record.holder?.session.host
         // The job is about to have no run, so its last host matters.
-        (record.holder, record.destination) = (nil, nil)
+        record.holder = nil
+        record.destination = nil
         if host == nil || host != current, let spec = record.job?.spec,
             let obstacle = cache.restartObstacles(of: key, spec).first
         {

@@ -170,7 +170,8 @@ final class JobService {
             let builder = self.context.documentBuilder
             var list = KeyList(keys: [])
             list.keys.reserveCapacity(min(range.limit, builder.cache.keys.count))
-            var (count, last) = (0, Key?.none)
+            var count = 0
+            var last = Key?.none
             let listsDeliveries = ReservedKeyPrefixes.isAlertDelivery(range.prefix)
             let listsTemplateKeys = range.prefix.utf8.contains(UInt8(ascii: "@"))
             let keys = self.node.sortedKeys().dropSortedPrefix { range.starts(after: $0) }
@@ -178,13 +179,14 @@ final class JobService {
                 guard range.contains(key) else { break }
                 // `get` and `apply --prune` find the cluster alerts in this list.
                 let record = builder.cache.keys[key]?.record
-                let isListed = record.map {
-                    ($0.isListed(key)
-                        || $0.isTemplateKey
-                            && (listsTemplateKeys || builder.cache.template(of: key) == nil
-                                || builder.drainMove(ofTemplateKey: $0) != nil)
-                        || $0.isInUse && (listsDeliveries || key == ClusterAlerts.key))
-                        && (!onlyDependents || $0.job?.spec.dependencies.isEmpty == false)
+                let isListed = record.map { record in
+                    if onlyDependents, record.job?.spec.dependencies.isEmpty != false {
+                        return false
+                    }
+                    if record.isInUse, listsDeliveries || key == ClusterAlerts.key { return true }
+                    guard record.isTemplateKey else { return record.isListed(key) }
+                    return listsTemplateKeys || builder.cache.template(of: key) == nil
+                        || builder.drainMove(ofTemplateKey: record) != nil
                 }
                 // An unreadable record may match any filter.
                 guard isListed ?? builder.cache.unreadable.contains(.key(key)) else { continue }
@@ -192,7 +194,8 @@ final class JobService {
                     list.next = last?.text
                     break
                 }
-                (count, last) = (count + 1, key)
+                count = count + 1
+                last = key
                 guard let record else {
                     list.keys.append(KeyDocument(unreadable: key.text))
                     continue
@@ -438,7 +441,8 @@ final class JobService {
         else {
             return restart()
         }
-        var (isCancelled, cancel) = (false, Cancellation?.none)
+        var isCancelled = false
+        var cancel = Cancellation?.none
         // A non-voter may not have cached the job or its dependencies.
         self.context.requireCompleteCache("cannot restart '\(key)'", { completion(.failure($0)) }) {
             guard !isCancelled else { return }

@@ -68,14 +68,14 @@ struct KeyDocumentBuilder {
             let pairs = port.extraPorts.map { ($0.name, Int($0.listen)) }
             document.extraPorts = pairs.isEmpty ? nil : Dictionary(pairs) { $1 }
         }
-        (document.revision, document.set) = (
-            record.job?.revision?.number, record.job?.revision?.set
-        )
+        document.revision = record.job?.revision?.number
+        document.set = record.job?.revision?.set
         if record.job?.spec.role == .operator { document.role = "operator" }
         if record.kind == .queue || (!record.isInUse && self.cache.tasks[key]?.isDone == false) {
-            (document.tasks, document.last) = (self.queue(key, record), nil)
+            document.tasks = self.queue(key, record)
+            document.last = nil
         }
-        if record.isTemplate || record.job == nil && self.cache.stoppingKeyCount(of: key) > 0 {
+        if record.isTemplate || (record.job == nil && self.cache.stoppingKeyCount(of: key) > 0) {
             document.instances = self.instances(of: key, record)
         }
         if record.isTemplateKey { document.template = key.template?.text }
@@ -101,10 +101,12 @@ struct KeyDocumentBuilder {
             let parts = [reason, failure?.message, document.warning]
             document.reason = parts.compactMap(\.self).joined(separator: "; ")
         } else if let problem = failure?.message ?? document.warning {
-            let isRedundant =
+            let namesBlock =
                 failure?.kind == .overdue && record.scheduleBlockedUntil(at: self.time) != nil
-                || failure?.kind == .notStarted
-                    && [.dependency, .noMatchingHost].contains(document.waitCause)
+            let namesWait =
+                failure?.kind == .notStarted
+                && [.dependency, .noMatchingHost].contains(document.waitCause)
+            let isRedundant = namesBlock || namesWait
             document.reason = problem + (isRedundant ? "" : reason.map { "; " + $0 } ?? "")
         }
         if record.job?.spec.dependencies.isEmpty == false,
@@ -130,7 +132,8 @@ struct KeyDocumentBuilder {
             document.session = "\(holder.session)"
             document.since = Timestamp.format(holder.since)
             if case .running(let processID) = holder.phase, !state.isWaiting {
-                (document.pid, document.ready) = (processID, holder.isReady && !holder.isStopping)
+                document.pid = processID
+                document.ready = holder.isReady && !holder.isStopping
             }
             if holder.session.host == self.host,
                 case .serving(_, let left) = self.status.session
@@ -150,8 +153,10 @@ struct KeyDocumentBuilder {
     private func instances(of template: Key, _ record: KeyRecord) -> KeyDocument.Instances {
         var counts = KeyDocument.Instances()
         guard let index = self.cache.templateKeys[template] else { return counts }
-        (counts.running, counts.starting) = (index.runningCount, index.startingCount)
-        (counts.failed, counts.stopped) = (index.failed.count, index.stoppedCount)
+        counts.running = index.runningCount
+        counts.starting = index.startingCount
+        counts.failed = index.failed.count
+        counts.stopped = index.stoppedCount
         counts.outdated = index.heldCount { record.keepsRunning($0) && !record.starts($0) }
         return counts
     }
@@ -204,13 +209,12 @@ struct KeyDocumentBuilder {
 
     /// Adds the fields that tell a waiting client whether the job is still expected to start.
     private func describeProgress(_ key: Key, _ record: KeyRecord, in document: inout KeyDocument) {
-        if document.phase == .stopping && !record.isTemplate
-            || document.phase == .starting && record.job?.spec.needsRunner == true
-            || document.waitingFor != nil
-                && self.cache.isDependencyInProgress(of: key, record, at: self.time)
-        {
-            document.inProgress = true
-        }
+        let isStopping = document.phase == .stopping && !record.isTemplate
+        let isStarting = document.phase == .starting && record.job?.spec.needsRunner == true
+        let awaitsProgress =
+            document.waitingFor != nil
+            && self.cache.isDependencyInProgress(of: key, record, at: self.time)
+        if isStopping || isStarting || awaitsProgress { document.inProgress = true }
         guard let spec = record.job?.spec, spec.restart.moveAfter != nil, record.shouldRun,
             record.lastOutcome?.status == .failed, document.phase != .running,
             record.hostFailures.triedCount < JobFailuresByHost.requiredHostCount
@@ -550,7 +554,8 @@ extension KeyRecord {
 extension RedactionPolicy {
     /// Returns whether the client may read the output of one run of a job.
     func mayReadLog(of token: Token, _ job: JobDefinition?) -> Bool {
-        self.seesSecrets || self.owns(jobOf: job?.spec.user) && token > job?.visibleRunFloor ?? .max
+        self.seesSecrets
+            || (self.owns(jobOf: job?.spec.user) && token > job?.visibleRunFloor ?? .max)
     }
 }
 

@@ -24,8 +24,8 @@ struct KeyStatus {
         }
         self.isInDoubt =
             hasDisconnected == true
-            || (session != nil || record?.lock != nil)
-                && [.unknown, .frozen, .pending].contains(phase)
+            || ((session != nil || record?.lock != nil)
+                && [.unknown, .frozen, .pending].contains(phase))
     }
 
     /// Whether the job has a process that is ready.
@@ -46,7 +46,7 @@ struct KeyStatus {
         // A non-voter may only have evicted the record.
         guard let record = self.record else { return false }
         return record.job == nil || self.phase == .stopped
-            || self.phase != .running && self.hasSettled
+            || (self.phase != .running && self.hasSettled)
     }
 
     /// Returns whether the run with this token no longer holds the key.

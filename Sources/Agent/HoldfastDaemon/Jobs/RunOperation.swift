@@ -96,7 +96,8 @@ struct RunOperation {
     private func awaitRun(of job: JobSpec, _ record: KeyRecord?, isOwn: Bool) {
         self.wait(from: record, until: { $0.isReady || $0.hasEnded }) { status in
             let mayStartAgain = !isOwn && job.kind != .attached
-            if status.isReady || self.remainingTime <= .zero || status.hasEnded && !mayStartAgain {
+            let isOver = status.hasEnded && !mayStartAgain
+            if status.isReady || isOver || self.remainingTime <= .zero {
                 self.finish(status, isReady: status.isReady)
             } else if status.hasEnded {
                 self.run(job)

@@ -41,7 +41,8 @@ extension JobSpec {
         ready.waitsForNotification = true
         var job = self
         job.container = nil
-        (job.plan.ready, job.plan.hasContainerVariables) = (ready, true)
+        job.plan.ready = ready
+        job.plan.hasContainerVariables = true
         // A task's command takes the place of the placeholder.
         let command = self.kind == .task ? self.command : container.command
         job.command =
@@ -63,7 +64,8 @@ extension JobSpec {
             guard let target = self.assignedNumber(of: port) else { continue }
             awaited.append(target)
             if port.name.isEmpty, let index = ports.firstIndex(where: { $0.host == nil }) {
-                (ports[index].address, ports[index].host) = ("127.0.0.1", target)
+                ports[index].address = "127.0.0.1"
+                ports[index].host = target
             } else if !ports.contains(where: { $0.host == target && !$0.isUDP }) {
                 ports.append(.init(address: "127.0.0.1", host: target, container: target))
             }

@@ -20,7 +20,9 @@ package struct LaunchPreparationError: Error, Hashable {
     package var isTransient = false
 
     init(reason: String, cause: LaunchFailureCause? = nil, isTransient: Bool = false) {
-        (self.detail, self.cause, self.isTransient) = (reason, cause, isTransient)
+        self.detail = reason
+        self.cause = cause
+        self.isTransient = isTransient
     }
 
     /// The error message.
@@ -101,7 +103,8 @@ package final class LaunchSpecBuilder {
     private func lookUp(_ user: String?, _ group: String?, maximumAge: TimeAmount) -> Lookup {
         let name = AccountName(
             user: user.map { ByteEqualString($0) }, group: group.map { ByteEqualString($0) })
-        let (now, policy) = (NIODeadline.now(), self.policy)
+        let now = NIODeadline.now()
+        let policy = self.policy
         if let known = self.lookups[name], now < known.start + maximumAge { return known.result }
         let resolve: @Sendable () -> Result<Permission, LaunchPreparationError> = {
             Result { () throws(LaunchPreparationError) in
@@ -135,7 +138,8 @@ package final class LaunchSpecBuilder {
                 self.prepare(name, epoch: epoch, $0, number: number, completion)
             }
         }
-        let (host, policy) = (self.host, self.policy)
+        let host = self.host
+        let policy = self.policy
         var resolved = spec
         resolved.user = spec.user ?? policy.defaultUser
         let spec = resolved
@@ -143,7 +147,8 @@ package final class LaunchSpecBuilder {
         let searchesCustomPath =
             !spec.command[0].contains("/") && spec.environment.contains { $0.name == "PATH" }
         let mayBlock = searchesCustomPath || spec.needsRunner || spec.role == .operator
-        let (threads, loop) = (self.threads, self.loop)
+        let threads = self.threads
+        let loop = self.loop
         self.lookUp(spec.user, spec.group, maximumAge: Self.maximumLookupAge).flatMap { lookup in
             let build: @Sendable () -> Result<LaunchSpec, LaunchPreparationError> = {
                 Self.launchSpec(name, epoch, spec, number, host, policy, lookup)
@@ -211,7 +216,8 @@ package final class LaunchSpecBuilder {
                 order.allowsRoot = spec.role == .administrator && policy.allowsRoot
                 if !order.allowsRoot { try Self.checkNeedsNoRoot(spec.plan) }
                 var plan = try RunnerPlan(spec, account)
-                (plan.defaultVariableCount, plan.isContainer) = (UInt8(defaultCount), isContainer)
+                plan.defaultVariableCount = UInt8(defaultCount)
+                plan.isContainer = isContainer
                 plan.sharesAccount = plan.refusesUnclearVariables && policy.isShared(account)
                 order.plan = plan.bytes
             }

@@ -39,7 +39,8 @@ package struct JobMetrics: Sendable {
     /// Beyond `limit`, failed jobs are preferred, and then those that sort first. The selection is
     /// therefore the same on every host and in every scrape.
     init(_ sortedKeys: [Key], _ builder: KeyDocumentBuilder, limit: Int = Self.maxJobs) {
-        var (failed, others) = ([Key](), [Key]())
+        var failed = [Key]()
+        var others = [Key]()
         for key in sortedKeys {
             guard let record = builder.cache.keys[key]?.record, Self.isMeasured(key, record) else {
                 continue

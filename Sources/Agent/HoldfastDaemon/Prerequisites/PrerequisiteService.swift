@@ -130,7 +130,8 @@ final class PrerequisiteService {
     private func start(
         _ round: Round, jobs: @escaping @Sendable () -> [(Key, JobSpec)]
     ) {
-        let (cache, now) = (self.node.cache, NodeDriver.now())
+        let cache = self.node.cache
+        let now = NodeDriver.now()
         let hosts = cache.candidates(at: now).filter {
             $0.host == cache.host || !cache.isUnreachable($0.host, at: now)
         }
@@ -197,9 +198,10 @@ final class PrerequisiteService {
     private func answer(
         _ query: PrerequisiteQuery, _ completion: @escaping (PrerequisiteQuery.Answer) -> Void
     ) {
+        let health = self.node.cache.health
         let inspector = PrerequisiteInspector(
             policy: self.policy, guardProcessID: self.node.guardProcessID,
-            containment: self.node.cache.health.status.containment)
+            containment: health.status.containment)
         self.responder.answer(
             query.prerequisites, using: { inspector.problems(with: $0) }, completion)
     }

@@ -18,7 +18,8 @@ extension QueueService {
             }
         }
         router.handle(.addTask) { request in
-            let (queue, role) = (request[.queue], request.role)
+            let queue = request[.queue]
+            let role = request.role
             let rights = PrivilegeEscalationCheck(for: request, policy)
             // An operator's task runs with the account and the plan of its queue.
             var spec = role == .operator ? self.node.cache.keys[queue]?.record.job?.spec : nil
@@ -54,7 +55,8 @@ extension QueueService {
                 self.responder(to: "pause", queue, reply))
         }
         router.handle(.resumeQueue) { request in
-            let (queue, isWindow) = (request[.queue], request[.inWindow])
+            let queue = request[.queue]
+            let isWindow = request[.inWindow]
             let reply = request.audited(isWindow ? "resume '*'" : "resume", key: queue)
             self.node.request(
                 .change(queue, isWindow ? .window(.resume) : .pauseQueue(nil)),

@@ -14,8 +14,8 @@ extension QueueService {
     /// Returns whether the cache has the definition or any task of a queue.
     func isKnown(_ queue: Key) -> Bool {
         self.node.cache.queueKeys.contains(queue)
-            || self.node.cache.tasks[queue] != nil
-                && !self.node.cache.unreadable.contains(.key(queue))
+            || (self.node.cache.tasks[queue] != nil
+                && !self.node.cache.unreadable.contains(.key(queue)))
     }
 
     /// Returns the error for a name that is not a queue, with a spelling suggestion.
@@ -111,7 +111,9 @@ extension QueueService {
                     document = self.describe(name, task)
                 } else {
                     document.state = record.deletionCause == .until ? .done : .deleted
-                    (document.due, document.host, document.token) = (nil, nil, nil)
+                    document.due = nil
+                    document.host = nil
+                    document.token = nil
                     document.waitingFor = nil
                 }
                 return document.state.isFinal

@@ -60,9 +60,10 @@ final class QueueService {
                 after: range.after.flatMap { QueuedTaskID($0, in: queue)?.entry.key },
                 limit: range.limit)
             let entries = self.node.cache.entries.dropSortedPrefix {
-                $0.bucket < .tasks || $0.bucket == .tasks && entryRange.starts(after: $0.key)
+                $0.bucket < .tasks || ($0.bucket == .tasks && entryRange.starts(after: $0.key))
             }
-            var (list, bytes) = (TaskList(), 0)
+            var list = TaskList()
+            var bytes = 0
             for (entry, cached) in entries {
                 guard let name = QueuedTaskID(entry), entryRange.contains(entry.key) else { break }
                 if let task = cached.record.task,
@@ -106,7 +107,8 @@ final class QueueService {
             id: name.id.text, state: self.displayedState(of: task, in: name.queue),
             command: task.arguments ?? task.command,
             added: Timestamp.format(task.added))
-        (document.priority, document.attempts) = (Int(task.priority), task.attemptCount)
+        document.priority = Int(task.priority)
+        document.attempts = task.attemptCount
         // The first stored attempt may belong to a task that this one has replaced.
         let attempts = task.attempts.suffix(Int(clamping: task.attemptCount))
         document.runs = attempts.map { RunDocument($0.outcome, includesOutput: true) }
@@ -121,9 +123,9 @@ final class QueueService {
             let record = self.node.cache.keys[slot]?.record, record.task?.id == name.id,
             let holder = record.holder
         {
-            (document.slot, document.host, document.token) = (
-                slot.text, holder.session.host.text, record.token
-            )
+            document.slot = slot.text
+            document.host = holder.session.host.text
+            document.token = record.token
         }
         return document
     }
@@ -282,7 +284,8 @@ final class QueueService {
                     exit: .negative))
         }
         var document = self.describe(name, found)
-        (document.created, document.didDefineQueue) = (refusal == nil, isNewQueue ? true : nil)
+        document.created = refusal == nil
+        document.didDefineQueue = isNewQueue ? true : nil
         return .success(document)
     }
 
@@ -553,15 +556,15 @@ extension QueuedTask {
 extension KeyDocumentBuilder {
     /// Describes a queue, with `record` in place of its cached record if that is not `nil`.
     func queue(_ key: Key, _ record: KeyRecord? = nil) -> QueueDocument {
-        let (record, time) = (
-            record ?? self.cache.keys[key]?.record, self.cache.clusterTime(at: self.now)
-        )
+        let record = record ?? self.cache.keys[key]?.record
+        let time = self.cache.clusterTime(at: self.now)
         let index = self.cache.tasks[key] ?? TaskIndex()
         var document = QueueDocument(queue: key.text)
-        (document.pending, document.running, document.done) = (
-            index.pendingCount, index.busySlotCount, index.doneCount
-        )
-        (document.failed, document.held) = (index.failedCount, index.heldCount)
+        document.pending = index.pendingCount
+        document.running = index.busySlotCount
+        document.done = index.doneCount
+        document.failed = index.failedCount
+        document.held = index.heldCount
         if let record, let job = record.job, let policy = job.spec.queue {
             if !self.cache.hasHost(for: job.spec.placement, among: self.candidates) {
                 document.note = self.cache.noHostReason(job.spec.placement)

@@ -81,7 +81,8 @@ enum OpaquePeerMessage: Equatable {
     }
 
     private static func problem(_ input: inout ByteReader) throws(WireFormatError) -> HostProblem {
-        let (name, text) = (try input.text(limit: 64), try input.text(limit: 4096))
+        let name = try input.text(limit: 64)
+        let text = try input.text(limit: 4096)
         guard let problem = ClusterAlerts.Problem(rawValue: name).map({ HostProblem($0, text) }),
             problem.text == text
         else { throw .unknown }

@@ -35,7 +35,8 @@ extension APIServiceContext {
             return self.sequenceKindConflict(in: jobs)
         }
         // What an open deployment has staged is as good as taken.
-        let (cache, keys) = (self.node.cache, Set(jobs.map(\.0)))
+        let cache = self.node.cache
+        let keys = Set(jobs.map(\.0))
         let staged = cache.deployments.rows.filter(\.isOpen)
             .flatMap { cache.index.marks[$0.number]?.all ?? [] }.filter { !keys.contains($0) }
             .compactMap { key in cache.keys[key]?.record.mark?.target?.spec.map { (key, $0) } }
@@ -54,11 +55,14 @@ extension APIServiceContext {
             guard let other = cache.index.pools[name]?.all.first(where: { $0 != name }) else {
                 return nil
             }
-            (why, target) = ("a stored template cannot have the instance '\(other)'", name)
+            why = "a stored template cannot have the instance '\(other)'"
+            target = name
         } else if cache.keys[name]?.record.isTemplate == true, key != name {
-            (why, target) = ("the name belongs to the stored template '\(name)'", name)
+            why = "the name belongs to the stored template '\(name)'"
+            target = name
         } else if cache.keys[key]?.record.isTemplateKey == true {
-            (why, target) = ("it is a key of the deleted template '\(name)'", key)
+            why = "it is a key of the deleted template '\(name)'"
+            target = key
         } else {
             return nil
         }
@@ -114,7 +118,8 @@ extension APIServiceContext {
             for address in job.placement.addresses { owners[address.bytes] = key }
         }
         for (key, address) in wanted {
-            var (why, next) = ("", "choose another address")
+            var why = ""
+            var next = "choose another address"
             if let term = cache.configuration?.leaseDuration, term < Limits.addressLeaseDuration {
                 why =
                     "the cluster's lease.term is \(DurationFormat.format(term)), and the kernel cannot "
@@ -153,7 +158,8 @@ extension APIServiceContext {
         let first = Dictionary((others + numbered).map { ($0.number.sequence, $0) }) { old, _ in old
         }
         for (key, number) in numbered {
-            let (name, other) = (number.sequence, number.isAgreed ? "not agreed" : "agreed")
+            let name = number.sequence
+            let other = number.isAgreed ? "not agreed" : "agreed"
             let why: String
             if let kind = cache.kind(ofSequence: name) {
                 guard (kind == .agreed) != number.isAgreed else { continue }

@@ -85,7 +85,8 @@ final class RunControlService {
         _ request: APIRequest<Void, KeyDocument>, _ action: RunControlRelay.Action,
         _ verb: String, auditedAs name: String, _ forwarded: EndpointRequest<KeyDocument>
     ) {
-        let (key, auditor) = (request[.key], request.auditor)
+        let key = request[.key]
+        let auditor = request.auditor
         let reply = request.audited(name, key: key)
         let timeout = request[.wait].flatMap { $0 > .zero ? $0 : nil } ?? Self.defaultTimeout
         let order = Order(action: action, verb: verb, forwarded: forwarded.with(.wait, timeout)) {
@@ -217,7 +218,8 @@ final class RunControlService {
         _ result: RunControl.Result?, _ document: KeyDocument, _ summary: String,
         _ timeout: Duration
     ) -> Result<RunControl.Result, APIFailure> {
-        let (name, host) = (document.key, document.host ?? "its host")
+        let name = document.key
+        let host = document.host ?? "its host"
         switch result {
         case nil:
             let wait = DurationFormat.format(timeout)
@@ -235,7 +237,8 @@ final class RunControlService {
     static func failure(_ refusal: RunControl.Refusal, _ document: KeyDocument, _ summary: String)
         -> APIFailure
     {
-        let (name, host) = (document.key, document.host ?? "its host")
+        let name = document.key
+        let host = document.host ?? "its host"
         let wait = "wait with 'holdfast whereis \(shell: name) --timeout 5m', then try again"
         let (why, next, exit): (String, String, ExitStatusCode) =
             switch refusal {

@@ -20,7 +20,8 @@ extension ScheduleService {
         router.handle(.tickHistory) { self.history($0[.key], $0.reply) }
         self.registerManualRuns(with: router, policy: policy)
         router.handle(.pauseSchedule) { request in
-            let (key, now) = (request[.key], self.node.cache.clusterTime(at: NodeDriver.now()))
+            let key = request[.key]
+            let now = self.node.cache.clusterTime(at: NodeDriver.now())
             let pause = try request.pause(of: key, at: now)
             let change = RequestedScheduleChange.pause(
                 for: request[.pauseDuration], note: pause.note)

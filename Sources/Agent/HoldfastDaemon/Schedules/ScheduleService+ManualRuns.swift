@@ -10,7 +10,8 @@ extension ScheduleService {
     func registerManualRuns(with router: Router, policy: HostJobLaunchPolicy) {
         router.handle(.runNow) { self.run($0, arguments: []) }
         router.handle(.runWithArguments) { request in
-            let (key, rights) = (request[.key], PrivilegeEscalationCheck(for: request, policy))
+            let key = request[.key]
+            let rights = PrivilegeEscalationCheck(for: request, policy)
             var spec =
                 request.role == .operator ? self.node.cache.keys[key]?.record.job?.spec : nil
             spec?.role = .operator
@@ -40,7 +41,8 @@ extension ScheduleService {
     }
 
     private func run<Body>(_ request: APIRequest<Body, ScheduledJobDocument>, arguments: [String]) {
-        let (key, time) = (request[.key], request[.pastTick])
+        let key = request[.key]
+        let time = request[.pastTick]
         let action =
             "run-now" + (time.map { " --at \(TerminalSanitizer.shellQuote($0))" } ?? "")
             + (arguments.isEmpty ? "" : " with arguments")

@@ -15,6 +15,8 @@ final class ClusterService {
     private let startedAt = ContinuousClock.now
     var node: APILoopNodeClient { self.context.node }
     private var hostInfo: HostInfo { self.context.hostInfo }
+    private var health: NodeHealth { self.node.cache.health }
+    private var lease: LeaseSettings { self.health.status.lease }
 
     init(_ context: APIServiceContext) { self.context = context }
 
@@ -96,7 +98,7 @@ final class ClusterService {
         if !record.isOpen {
             document.state = .down
         } else if host != self.hostInfo.host, let silence,
-            silence > self.node.cache.health.status.lease.heartbeatInterval.scaled(by: 2.5)
+            silence > self.lease.heartbeatInterval.scaled(by: 2.5)
         {
             document.state = .suspected
         } else {
@@ -123,7 +125,7 @@ final class ClusterService {
             }
         }
         guard checksJobs, !self.node.isCacheComplete,
-            self.node.cache.health.status.quorum.isAvailable
+            self.health.status.quorum.isAvailable
         else { return reply() }
         self.context.refreshAll { _ in reply() }
     }
@@ -150,7 +152,7 @@ final class ClusterService {
         var diagnosis = self.node.diagnosis
         diagnosis.crashes = self.hostInfo.crashHistory?.recentReasons(at: WallClock.read()) ?? []
         diagnosis.uptime = .now - self.startedAt
-        diagnosis.wrongClock = self.node.cache.health.wrongClock
+        diagnosis.wrongClock = self.health.wrongClock
         diagnosis.outdatedHost = self.node.cache.host(earlierThan: Version.oldestPeer)
         diagnosis.advice = self.hostInfo.advice
         diagnosis.sequenceFailure = self.hostInfo.sequences?.storageFailure.withLock { $0 }
@@ -267,7 +269,7 @@ final class ClusterService {
     /// Returns whether Holdfast or the kernel ended a run for a reason that its log does not show.
     private static func hasNotableCause(_ run: RunOutcome) -> Bool {
         run.cause.isSupervisionFailure || run.cause == .outOfMemory
-            || run.cause != .spontaneous && run.details.wasKilledAfterGrace
+            || (run.cause != .spontaneous && run.details.wasKilledAfterGrace)
     }
 
     /// Returns a reminder of the drained hosts, because a drain has no end by default.
@@ -408,7 +410,7 @@ final class ClusterService {
     private func warnings(_ status: NodeStatus) -> [FindingDocument] {
         var warnings =
             FindingDocument.warnings(.configuration, self.hostInfo.warnings)
-            + FindingDocument.warnings(.time, self.node.cache.health.warnings)
+            + FindingDocument.warnings(.time, self.health.warnings)
             + self.node.warnings.values.joined().sorted { $0.text < $1.text }
         func warn(_ kind: FindingDocument.Kind, _ text: String?) {
             warnings += FindingDocument.warnings(kind, [text])
@@ -502,7 +504,7 @@ final class ClusterService {
         return [
             "lease renewal was delayed by \(late) s (\(delay.cause)) "
                 + "\(DurationFormat.format(.seconds(ago.components.seconds))) ago. Jobs on this "
-                + "host are frozen after \(self.node.cache.health.status.lease.hardDeadline.inSeconds) s without a renewal"
+                + "host are frozen after \(self.lease.hardDeadline.inSeconds) s without a renewal"
         ]
     }
 

@@ -290,7 +290,8 @@ package struct HostDiagnosis {
 
     /// The advice for a host whose refusers are down (M20).
     private var wayOutOfRefusal: String {
-        let (refusers, names) = (self.refusingHosts, Self.list(self.refusingHosts))
+        let refusers = self.refusingHosts
+        let names = Self.list(self.refusingHosts)
         let others = self.status.peers.map(\.host).filter {
             $0 != self.host && !refusers.contains($0)
         }

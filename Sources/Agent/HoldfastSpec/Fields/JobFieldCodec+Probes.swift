@@ -177,8 +177,13 @@ extension JobParser {
         let (explicit, implicit): (String, String)
         switch probe {
         case .http(_, let number, _)?:
-            (port, explicit, implicit) = (number, "http: {path: …, port: 8080}", "http: /PATH")
-        case .tcp(let number)?: (port, explicit, implicit) = (number, "tcp: 8080", "tcp: true")
+            port = number
+            explicit = "http: {path: …, port: 8080}"
+            implicit = "http: /PATH"
+        case .tcp(let number)?:
+            port = number
+            explicit = "tcp: 8080"
+            implicit = "tcp: true"
         case .command?, nil: return
         }
         if port == nil, self.spec.port == nil {

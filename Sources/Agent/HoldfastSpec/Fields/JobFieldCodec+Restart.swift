@@ -75,9 +75,8 @@ extension JobFieldCodec {
         job.spec.restart.maximumDelay =
             maximum?.value ?? max(defaults.maximumDelay, job.spec.restart.delay)
         guard let delay, let maximum, delay.value > maximum.value else { return }
-        let (delayText, maximumText) = (
-            DurationFormat.format(delay.value), DurationFormat.format(maximum.value)
-        )
+        let delayText = DurationFormat.format(delay.value)
+        let maximumText = DurationFormat.format(maximum.value)
         if job.layers.isEmpty {
             diagnostics.report(
                 maximum.position,

@@ -64,9 +64,10 @@ extension JobHazard {
         // These programs take a semicolon as an argument.
         let takesSemicolon = words.contains { $0.hasSuffix("find") || $0.hasSuffix("tmux") }
         let word = words.first { word in
-            Self.shellOperators.contains(word) || Self.redirections.contains { word.hasPrefix($0) }
-                || word == ";" && !takesSemicolon
-                || word.hasPrefix(">") && word.dropFirst().first?.isLetter == true
+            if word == ";", !takesSemicolon { return true }
+            if word.hasPrefix(">"), word.dropFirst().first?.isLetter == true { return true }
+            return Self.shellOperators.contains(word)
+                || Self.redirections.contains { word.hasPrefix($0) }
         }
         if let word {
             return ("\(quoted(word)) is an ordinary word in a list of arguments", useShell)
@@ -81,7 +82,8 @@ extension JobHazard {
     }
 
     private static func finding(in variable: EnvironmentVariable, of spec: JobSpec) -> Finding? {
-        let (name, value) = (variable.name, variable.value)
+        let name = variable.name
+        let value = variable.value
         switch name {
         case "SHELL" where !["/bin/sh", "/usr/bin/sh"].contains(value):
             guard spec.command.first != value,
@@ -127,8 +129,8 @@ extension JobHazard {
                 let name = part.prefix { $0.isLetter || $0.isNumber || $0 == "_" }
                 return ["HOME", "USER", "PATH", "PWD", "PORT", "HOSTNAME"].contains(name)
                     || name.hasPrefix("HOLDFAST_")
-                    || part.hasPrefix("{") && part.contains("}")
-                        && isName(part.dropFirst().prefix { $0 != "}" && $0 != ":" })
+                    || (part.hasPrefix("{") && part.contains("}")
+                        && isName(part.dropFirst().prefix { $0 != "}" && $0 != ":" }))
             }
             || value.split { ":/ =".contains($0) }.contains {
                 $0.hasPrefix("$") && isName($0.dropFirst()) && !$0.contains(where: \.isLowercase)
@@ -148,7 +150,7 @@ extension JobSpec {
     /// Returns whether the job's environment has a variable, or could get it from a file or an image.
     package func maySet(_ name: String) -> Bool {
         self.environment.contains { $0.name == name }
-            || ["UID", "HOSTNAME"].contains(name)
-                && (self.container != nil || !self.plan.environmentFiles.isEmpty)
+            || (["UID", "HOSTNAME"].contains(name)
+                && (self.container != nil || !self.plan.environmentFiles.isEmpty))
     }
 }

@@ -14,7 +14,10 @@ package struct JobHazard: Hashable, Sendable {
     var position: SourcePosition?
 
     package init(key: Key, field: JobField, problem: String, remedy: String) {
-        (self.key, self.field, self.problem, self.remedy) = (key, field, problem, remedy)
+        self.key = key
+        self.field = field
+        self.problem = problem
+        self.remedy = remedy
     }
 
     /// Finds the hazards that definitions show without their files.

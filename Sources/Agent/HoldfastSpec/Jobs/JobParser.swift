@@ -157,7 +157,8 @@ struct JobParser {
         self.checkSocketPath(at: position, &diagnostics)
         guard diagnostics.count == initialErrorCount else { return nil }
         if isTemplate {
-            (spec.restart.condition, spec.restart.limit) = (RestartPolicy().condition, nil)
+            spec.restart.condition = RestartPolicy().condition
+            spec.restart.limit = nil
         } else if !spec.kind.hasOwnProcess, spec.command.isEmpty || spec.container != nil {
             spec.command = QueuePolicy.placeholderCommand
         }
@@ -233,7 +234,8 @@ struct JobParser {
         at position: SourcePosition, _ diagnostics: inout DiagnosticCollector
     ) {
         guard case .socket(let socket)? = self.spec.port?.endpoint else { return }
-        let (position, plan) = (self.fieldPositions[.socket] ?? position, self.spec.plan)
+        let position = self.fieldPositions[.socket] ?? position
+        let plan = self.spec.plan
         let isAbsolute = socket.text.hasPrefix("/")
         let path = isAbsolute ? socket.text : "\(self.spec.directory ?? "")/\(socket.text)"
         if !isAbsolute, self.spec.directory == nil, !plan[.state].isEmpty {

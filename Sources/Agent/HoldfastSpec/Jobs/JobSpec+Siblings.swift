@@ -14,7 +14,8 @@ extension JobSpec {
         let right = Array(JobsFile.serializeFields(of: sibling).utf8)
         let leftName = Array(key.text.utf8.dropFirst(pool.text.utf8.count))
         let rightName = Array(siblingKey.text.utf8.dropFirst(pool.text.utf8.count))
-        var (pending, seen) = ([(0, 0)], Set<[Int]>())
+        var pending = [(0, 0)]
+        var seen = Set<[Int]>()
         while var (index, other) = pending.popLast(), seen.count <= Self.instanceNameLimit {
             while index < left.count, other < right.count {
                 if left[index...].starts(with: leftName), right[other...].starts(with: rightName),
@@ -23,7 +24,8 @@ extension JobSpec {
                     pending.append((index + leftName.count, other + rightName.count))
                 }
                 guard left[index] == right[other] else { break }
-                (index, other) = (index + 1, other + 1)
+                index = index + 1
+                other = other + 1
             }
             if index == left.count, other == right.count { return true }
         }

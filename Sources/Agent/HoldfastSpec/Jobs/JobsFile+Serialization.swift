@@ -17,7 +17,9 @@ extension JobsFile {
                 ($0.spec.kind == .queue) == isQueue && $0.spec.kind != .clusterAlerts
             }
             .map { ($0.key.text, $0.spec.yaml(includeDefaults: false).flattening(.queue)) }
-            if !blocks.isEmpty || jobs.isEmpty && !isQueue { root.append((name, .mapping(blocks))) }
+            if !blocks.isEmpty || (jobs.isEmpty && !isQueue) {
+                root.append((name, .mapping(blocks)))
+            }
         }
         return YAMLWriter.write(.mapping(root))
     }

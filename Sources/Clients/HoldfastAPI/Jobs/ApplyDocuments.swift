@@ -55,7 +55,9 @@ public struct ApplyRequest: Codable, Sendable {
 
         /// Creates the sets of a request.
         public init(names: [String]? = nil, adopt: [String]? = nil, prune: Bool? = nil) {
-            (self.names, self.adopt, self.prune) = (names, adopt, prune)
+            self.names = names
+            self.adopt = adopt
+            self.prune = prune
         }
 
         enum CodingKeys: String, TypoSuggestingCodingKey {
@@ -74,7 +76,8 @@ public struct ApplyRequest: Codable, Sendable {
 
         /// Creates an element of a request.
         public init(key: String, ifRevision: UInt64? = nil) {
-            (self.key, self.ifRevision) = (key, ifRevision)
+            self.key = key
+            self.ifRevision = ifRevision
         }
 
         enum CodingKeys: String, TypoSuggestingCodingKey {
@@ -102,7 +105,8 @@ public struct ApplyRequest: Codable, Sendable {
 
     /// Creates a request that creates or changes `jobs`.
     public init(jobs: [Job], options: DeploymentOptions? = nil) {
-        (self.jobs, self.options) = (jobs, options)
+        self.jobs = jobs
+        self.options = options
     }
 
     enum CodingKeys: String, TypoSuggestingCodingKey {
@@ -124,7 +128,9 @@ package struct UndoRequest: Codable, Sendable {
     package var options: DeploymentOptions?
 
     package init(keys: [String], revision: UInt64? = nil, options: DeploymentOptions? = nil) {
-        (self.keys, self.revision, self.options) = (keys, revision, options)
+        self.keys = keys
+        self.revision = revision
+        self.options = options
     }
 
     enum CodingKeys: String, TypoSuggestingCodingKey {
@@ -140,7 +146,8 @@ package struct RestartRequest: Codable, Sendable {
     package var options: DeploymentOptions?
 
     package init(keys: [String], options: DeploymentOptions? = nil) {
-        (self.keys, self.options) = (keys, options)
+        self.keys = keys
+        self.options = options
     }
 
     enum CodingKeys: String, TypoSuggestingCodingKey {
@@ -208,7 +215,10 @@ public struct ApplyResult: Codable, Sendable {
         /// Whether the job is created or gets another definition.
         public var isModified: Bool { self.outcome == .created || self.outcome == .changed }
 
-        package init(key: String, outcome: Outcome) { (self.key, self.outcome) = (key, outcome) }
+        package init(key: String, outcome: Outcome) {
+            self.key = key
+            self.outcome = outcome
+        }
 
         enum CodingKeys: String, CodingKey {
             case key, outcome, error, runs, note, revision, reverted, status
@@ -227,7 +237,8 @@ public struct ApplyResult: Codable, Sendable {
     public var results: [JobResult]
 
     package init(deployment: DeploymentDocument, results: [JobResult]) {
-        (self.deployment, self.results) = (deployment, results)
+        self.deployment = deployment
+        self.results = results
     }
 }
 

@@ -22,8 +22,8 @@ extension KeyDocument {
 
     /// Whether `reason` already describes the failure.
     package var reasonHasFailure: Bool {
-        self.addsFailureToReason || self.warning != nil && self.warning == self.failure?.message
-            || [.backoff, .restartLimit].contains(self.waitCause)
-                && [.restarting, .restartLimit].contains(self.failure?.kind)
+        self.addsFailureToReason || (self.warning != nil && self.warning == self.failure?.message)
+            || ([.backoff, .restartLimit].contains(self.waitCause)
+                && [.restarting, .restartLimit].contains(self.failure?.kind))
     }
 }

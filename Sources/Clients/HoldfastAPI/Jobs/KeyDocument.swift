@@ -141,7 +141,9 @@ public struct KeyDocument: Codable, Sendable {
         public var follows: [String]
 
         package init(host: String, id: String, follows: [String]) {
-            (self.host, self.id, self.follows) = (host, id, follows)
+            self.host = host
+            self.id = id
+            self.follows = follows
         }
     }
 
@@ -176,7 +178,9 @@ public struct KeyDocument: Codable, Sendable {
         public var reason: String?
 
         package init(state: State, from: String, reason: String? = nil) {
-            (self.state, self.from, self.reason) = (state, from, reason)
+            self.state = state
+            self.from = from
+            self.reason = reason
         }
 
         package var isInProgress: Bool { self.state == .waiting || self.state == .moving }
@@ -195,7 +199,10 @@ public struct KeyDocument: Codable, Sendable {
         /// It is present only if the client may read secrets.
         public var definition: String?
 
-        package init(number: UInt64, text: String) { (self.number, self.text) = (number, text) }
+        package init(number: UInt64, text: String) {
+            self.number = number
+            self.text = text
+        }
     }
 
     /// The numbers of a stored template's keys, by state.
@@ -390,7 +397,7 @@ public struct KeyDocument: Codable, Sendable {
         // A queue that accepts tasks has no step of a lifecycle to report.
         let isPlain =
             self.state == self.phase
-            || (self.tasks != nil || self.isTemplate) && self.phase == .scheduled
+            || ((self.tasks != nil || self.isTemplate) && self.phase == .scheduled)
         return self.state.rawValue + (isPlain ? "" : " (\(self.phase.rawValue))")
     }
 

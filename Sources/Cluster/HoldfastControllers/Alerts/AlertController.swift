@@ -125,8 +125,10 @@ struct AlertController: Controller {
     private mutating func statuses(_ cache: ClusterCache, at now: EventTime)
         -> [AlertPolicy.JobStatus]
     {
-        let (time, candidates) = (cache.clusterTime(at: now), cache.candidates(at: now))
-        var (jobs, queues) = ([AlertPolicy.JobStatus](), Set<Key>())
+        let time = cache.clusterTime(at: now)
+        let candidates = cache.candidates(at: now)
+        var jobs = [AlertPolicy.JobStatus]()
+        var queues = Set<Key>()
         for key in self.keysWithHooks.all where self.retiredKeys[key] == nil {
             guard let record = cache.keys[key]?.record else { continue }
             for var job in cache.alertStatuses(of: key, record, candidates, self.settings, at: now)
@@ -156,7 +158,7 @@ struct AlertController: Controller {
                     return false
                 }
                 // The alert may already be about the new job, or about tasks that a queue has kept.
-                return !isRedefined || state.token <= retired.token && retired.spec.kind != .queue
+                return !isRedefined || (state.token <= retired.token && retired.spec.kind != .queue)
             }
             if open.isEmpty { self.retiredKeys[key] = nil }
             jobs += open

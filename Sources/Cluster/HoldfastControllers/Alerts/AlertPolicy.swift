@@ -99,8 +99,11 @@ package struct AlertPolicy: Sendable {
         init(_ update: Update) {
             let spec = update.spec
             self.command = update.command.map(ByteEqualString.init)
-            (self.user, self.group, self.role) = (spec.user, spec.group, spec.role)
-            (self.environment, self.files) = (spec.environment, spec.plan.environmentFiles)
+            self.user = spec.user
+            self.group = spec.group
+            self.role = spec.role
+            self.environment = spec.environment
+            self.files = spec.plan.environmentFiles
             self.directory = spec.directory
             self.hosts = self.files.isEmpty ? [] : spec.placement.require
             self.isContainer = spec.container != nil
@@ -153,7 +156,8 @@ package struct AlertPolicy: Sendable {
     /// - Returns: The alert states to store now.
     package mutating func updates(_ jobs: [JobStatus], at now: WallTime, isFirst: Bool) -> [Update]
     {
-        let (time, now) = (now, now.milliseconds)
+        let time = now
+        let now = now.milliseconds
         var due: [(update: Update, since: Int64)] = []
         var silent: [Update] = []
         var taskFailures: [Key: [TaskFailure]] = [:]
@@ -267,10 +271,10 @@ package struct AlertPolicy: Sendable {
                 reportedTasks: state.reportedTasks, launchFailure: cause,
                 isDeleted: job.isDeleted ? true : nil)
         }
-        let isWorse =
+        let hasJustStopped =
             [.gaveUp, .held].contains(alert.kind) && state?.kind != alert.kind.rawValue
             && job.spec.kind != .queue
-            || job.failedKeyCount >= max(1, 2 * (state?.failedKeys ?? 0))
+        let isWorse = hasJustStopped || job.failedKeyCount >= max(1, 2 * (state?.failedKeys ?? 0))
         // mutant c24EachTaskIsReported: false
         let hasNewTasks = !job.taskFailures.isEmpty
         // An escalation, a new task failure or event, and the end of a silence bypass the repeat interval.

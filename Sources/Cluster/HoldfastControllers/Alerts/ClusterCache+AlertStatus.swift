@@ -42,7 +42,8 @@ extension ClusterCache {
     func closingStatuses(of key: Key, _ spec: JobSpec, isDeleted: Bool) -> [AlertPolicy.JobStatus] {
         (spec.kind == .clusterAlerts ? self.alerts.clusterKeys.sorted() : [key]).map {
             var status = self.status(of: $0, spec, nil, isHealthy: false)
-            (status.isWanted, status.isDeleted) = (false, isDeleted)
+            status.isWanted = false
+            status.isDeleted = isDeleted
             status.recoveryReason = isDeleted ? "deleted" : "stopped"
             return status
         }
@@ -82,17 +83,15 @@ extension ClusterCache {
             isReported: self.alerts.states[tolerance]?.isOver == false)
         let outageKey = ClusterAlerts.Problem.storeOutage.key(of: self.host)
         let outage = self.recentOutage
-        (problems[outageKey], reasons[outageKey]) = (
-            outage?.text, "the external store is available"
-        )
+        problems[outageKey] = outage?.text
+        reasons[outageKey] = "the external store is available"
         let deploymentKey = ClusterAlerts.Problem.deploymentFailed.key(of: self.host)
         let deployment = self.failedDeployments(at: time).filter { !$0.isOpen }.max {
             $0.updatedAt < $1.updatedAt
         }
-        (problems[deploymentKey], reasons[deploymentKey]) = (
-            deployment?.summary,
+        problems[deploymentKey] = deployment?.summary
+        reasons[deploymentKey] =
             "the job works now, or the failed deployment was replaced or is an hour old"
-        )
         return self.alerts.clusterKeys.union(problems.keys).sorted().map { key in
             let alert = problems[key].map { KeyAlert(.waiting, token: 0, host: nil, $0) }
             var status = self.status(of: key, spec, alert, isHealthy: alert == nil)

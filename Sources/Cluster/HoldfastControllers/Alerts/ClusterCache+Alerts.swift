@@ -157,7 +157,7 @@ extension ClusterCache {
         let time = self.clusterTime(at: now)
         guard record.isScheduled, record.job?.isWanted == true,
             let state = record.schedule, state.held == nil,
-            record.pause(at: time) == nil || state.run != nil && record.canStart(at: time),
+            record.pause(at: time) == nil || (state.run != nil && record.canStart(at: time)),
             let calendar = self.calendars[key], calendar.definition == record.job?.spec.schedule,
             let tick = calendar.next(
                 after: max(state.decidedThrough, calendar.tick(dueAt: state.since)))
@@ -165,8 +165,8 @@ extension ClusterCache {
         var oldest = tick
         if let last = state.latestOutcome,
             last.kind == .missed(.drained)
-                || last.kind == .missed(.dependency)
-                    && self.unmetDependency(of: key, record, at: time) != nil
+                || (last.kind == .missed(.dependency)
+                    && self.unmetDependency(of: key, record, at: time) != nil)
         {
             oldest = last.first
         }

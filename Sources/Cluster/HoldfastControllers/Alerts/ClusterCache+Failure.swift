@@ -28,7 +28,8 @@ extension ClusterCache {
     /// A missed tick is one, unless an earlier job of the chain shows the cause.
     private func isWaitingInChain(_ key: Key, _ record: KeyRecord, at time: WallTime) -> Bool {
         let hasMissedTick = record.schedule?.latestOutcome?.kind == .missed(.dependency)
-        var (key, record) = (key, record.withoutBackfill)
+        var key = key
+        var record = record.withoutBackfill
         for _ in 0..<32 {
             guard let unmet = self.unmetDependency(of: key, record, at: time),
                 unmet.reason == .tickFailed || unmet.reason == .tickInProgress,
@@ -37,7 +38,8 @@ extension ClusterCache {
             if !hasMissedTick || dependency.alert(at: time).map({ $0.kind != .waiting }) == true {
                 return true
             }
-            (key, record) = (unmet.key, dependency)
+            key = unmet.key
+            record = dependency
         }
         return false
     }

@@ -225,7 +225,8 @@ package struct ClusterCache: Sendable {
                 self.index.update(key, from: self.keys[key]?.record, to: nil)
                 self.updateTemplateKeys(key, from: self.keys[key]?.record, to: nil)
                 self.publish(nil, of: key)
-                (self.keys[key], self.addresses[key]) = (nil, nil)
+                self.keys[key] = nil
+                self.addresses[key] = nil
                 self.queueKeys.remove(key)
                 self.numberedKeys.remove(key)
                 self.hostResourceKeys.remove(key)

@@ -41,11 +41,13 @@ package struct DeploymentIndex: Sendable {
     ///
     /// A record is `nil` if it is not cached.
     mutating func update(_ key: Key, from old: KeyRecord?, to new: KeyRecord?) {
-        let (wasInstance, isInstance) = (old?.isPoolMember == true, new?.isPoolMember == true)
+        let wasInstance = old?.isPoolMember == true
+        let isInstance = new?.isPoolMember == true
         if wasInstance != isInstance, let pool = key.template {
             Self.update(&self.pools, pool, key, isMember: isInstance)
         }
-        let (before, after) = (old?.mark, new?.mark)
+        let before = old?.mark
+        let after = new?.mark
         if old?.job != new?.job || before?.target != after?.target {
             self.updateDefinition(of: key, from: old, to: new)
         }
@@ -137,7 +139,7 @@ extension ClusterCache {
             }
             // The revert has deleted a new job, or else its user has dealt with it.
             return record?.fence ?? 0 <= row.number
-                && (record?.job != nil || row.isCulpritNew && row.isReverted != nil)
+                && (record?.job != nil || (row.isCulpritNew && row.isReverted != nil))
         }
     }
 

@@ -23,7 +23,9 @@ package struct DeploymentRequest: Sendable {
         var reasonToKeep: String?
 
         package init(_ key: Key, _ target: DeploymentTarget, ifRevision: UInt64? = nil) {
-            (self.key, self.target, self.expectedRevision) = (key, target, ifRevision)
+            self.key = key
+            self.target = target
+            self.expectedRevision = ifRevision
         }
     }
 
@@ -83,6 +85,8 @@ package struct DeploymentRequest: Sendable {
     package var isDryRun = false
 
     package init(_ options: Deployment.Options, _ jobs: [Job], nonce: UInt64) {
-        (self.options, self.jobs, self.nonce) = (options, jobs, nonce)
+        self.options = options
+        self.jobs = jobs
+        self.nonce = nonce
     }
 }

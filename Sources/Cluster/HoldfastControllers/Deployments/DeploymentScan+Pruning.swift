@@ -66,7 +66,7 @@ extension DeploymentScan {
 
     /// Returns whether no new job could be the successor of a dropped one.
     private mutating func isDeletedLast(_ job: Job) -> Bool {
-        !job.record.canRun || job.key.numberedPool != nil && self.pool(of: job).staysUp != nil
+        !job.record.canRun || (job.key.numberedPool != nil && self.pool(of: job).staysUp != nil)
     }
 
     /// Returns the migrations that have yet to succeed, and need no new service.
@@ -78,7 +78,8 @@ extension DeploymentScan {
         func isMigration(_ key: Key) -> Bool {
             self.finalSpec(of: key)?.kind.isMigration(hasDependent: self.isDependency(key)) == true
         }
-        var (later, pending) = (Set<Key>(), successors.map(\.key).filter { !isMigration($0) })
+        var later = Set<Key>()
+        var pending = successors.map(\.key).filter { !isMigration($0) }
         while let key = pending.popLast() {
             pending += (self.cache.index.dependents[key]?.all ?? []).filter {
                 later.insert($0).inserted
@@ -145,10 +146,11 @@ extension DeploymentScan {
         guard pending.isEmpty, !isExiting else { return }
         guard row.state != .reverting else {
             self.row?.isReverted = !jobs.contains {
-                $0.hasFailed || $0.change != .delete && !$0.phase.isApplied
-                    || $0.record.keepsRevertedRelease
-                    || $0.mark.reverted?.change == .delete && $0.record.job == nil
-                        && $0.key.template == nil
+                let isPending = $0.change != .delete && !$0.phase.isApplied
+                let isMissing =
+                    $0.mark.reverted?.change == .delete && $0.record.job == nil
+                    && $0.key.template == nil
+                return $0.hasFailed || isPending || isMissing || $0.record.keepsRevertedRelease
             }
             return self.end(.failed)
         }
@@ -164,7 +166,8 @@ extension DeploymentScan {
 
     /// Returns why each of these jobs is still needed, if it is.
     private mutating func reasonsToKeep(_ jobs: [Job]) -> [Key: String] {
-        var (reasons, removable) = ([Key: String](), Set<Key>())
+        var reasons = [Key: String]()
+        var removable = Set<Key>()
         for job in jobs {
             if self.cache.tasks[job.key]?.isDone == false
                 || self.cache.firstUnreadable(inQueue: job.key) != nil

@@ -123,14 +123,15 @@ extension DeploymentScan {
         let watchedPools = self.watchedPools(among: jobs)
         let waitingPools = Set(jobs.filter { $0.phase == .waiting }.compactMap(\.key.template))
         var busyPools = watchedPools
-        var (turns, awaited) = ([Job](), [Key: [Job]]())
+        var turns = [Job]()
+        var awaited = [Key: [Job]]()
         for job in jobs where job.phase.isPending && !order.held.contains(job.key) {
             let isHalted = order.isHalted && !order.unstoppable.contains(job.key)
             let isRepeated = order.repeated.contains(job.key)
             let hasFailedSibling = job.key.template.map(failedPools.contains) == true
             if job.phase == .waiting {
                 if isHalted || hasFailedSibling
-                    || !failures.isEmpty && self.obstacles(to: job).isHeld
+                    || (!failures.isEmpty && self.obstacles(to: job).isHeld)
                 {
                     self.judge(job, .blocked, "\(failures[0].key) has failed")
                 } else if self.awaitsHost(job, row) {
@@ -156,12 +157,12 @@ extension DeploymentScan {
             if job.change != .keep || isRepeated {
                 let (isHeld, unfinished) = self.obstacles(to: job)
                 for key in unfinished { awaited[key, default: []].append(job) }
-                guard !isHeld || isUrgent && !failures.isEmpty, unfinished.isEmpty,
+                guard !isHeld || (isUrgent && !failures.isEmpty), unfinished.isEmpty,
                     !self.awaitsMigration(job, row), !self.awaitsHost(job, row)
                 else { continue }
             }
             // mutant c36OneInstanceAtATime: job.record.isServing
-            let needsTurn = job.record.isServing || job.change == .replace && !isUrgent
+            let needsTurn = job.record.isServing || (job.change == .replace && !isUrgent)
             guard job.mark.isInstance, needsTurn, job.record.isInterruptedByMark else {
                 self.promote(job, row, repeatsFailure: isRepeated)
                 if let pool = job.key.template { busyPools.insert(pool) }
@@ -208,7 +209,7 @@ extension DeploymentScan {
         func rank(_ job: Job) -> (Int, Int, Key) {
             let isIdle =
                 job.record.job?.isWanted != true
-                || hasHost && self.cache.isStranded(job.record, among: self.candidates)
+                || (hasHost && self.cache.isStranded(job.record, among: self.candidates))
             return (job.record.isServing ? 1 : isIdle ? 2 : 0, job.key.text.utf8.count, job.key)
         }
         let ranked = jobs.map { (job: $0, rank: rank($0)) }
@@ -220,8 +221,8 @@ extension DeploymentScan {
         let keys = isTaken ? self.cache.index.pools[pool]?.all ?? [] : []
         guard
             !isTaken
-                || next.rank.0 == 0
-                    && keys.count(where: { self.cache.keys[$0]?.record.isServing == true }) < 2
+                || (next.rank.0 == 0
+                    && keys.count(where: { self.cache.keys[$0]?.record.isServing == true }) < 2)
         else { return }
         self.memory.turns[pool] = next.job.key
         let isLast = ranked.allSatisfy { $0.rank.0 == 2 }
@@ -231,7 +232,8 @@ extension DeploymentScan {
     private mutating func promote(_ job: Job, _ row: Deployment, repeatsFailure: Bool = false) {
         guard let floor = self.saveRevision(of: job) else { return }
         var promotion = DeploymentStep.Promotion()
-        (promotion.revisionFloor, promotion.repeatsFailure) = (floor, repeatsFailure)
+        promotion.revisionFloor = floor
+        promotion.repeatsFailure = repeatsFailure
         promotion.hasDependent = self.hasDependent(job)
         guard let spec = job.mark.target?.spec ?? job.record.job?.spec else {
             return self.send(.promote(promotion), to: job)
@@ -251,9 +253,8 @@ extension DeploymentScan {
             guard let record = self.cache.keys[key]?.record,
                 let spec = record.mark?.target?.spec ?? record.job?.spec
             else { continue }
-            let (isMarked, isStopped) = (
-                record.fence == self.number, record.job?.isStoppedByUser == true
-            )
+            let isMarked = record.fence == self.number
+            let isStopped = record.job?.isStoppedByUser == true
             if isMarked {
                 pool.point = [pool.point, record.rollbackPoint].compactMap(\.self).max()
             }
@@ -265,9 +266,8 @@ extension DeploymentScan {
                     record.countsAsLoad
                     ? self.cache.readyTime(of: key, record, at: self.now) != nil
                     : hasHost && record.idleReason == .none
-                (pool.hasHost, pool.staysUp) = (
-                    pool.hasHost || hasHost, pool.staysUp == true || isUp
-                )
+                pool.hasHost = pool.hasHost || hasHost
+                pool.staysUp = pool.staysUp == true || isUp
             }
             if isPending, record.isInterruptedByMark,
                 let uptime = self.cache.readyTime(of: key, record, at: self.now),
@@ -334,7 +334,8 @@ extension DeploymentScan {
 
     /// Returns the jobs on which these depend, directly or not, once every job has its target.
     mutating func dependencies(of jobs: [Job]) -> Set<Key> {
-        var (found, pending) = (Set<Key>(), jobs.map(\.key))
+        var found = Set<Key>()
+        var pending = jobs.map(\.key)
         while let key = pending.popLast() {
             pending += (self.finalSpec(of: key)?.dependencies ?? []).filter {
                 found.insert($0).inserted
@@ -363,14 +364,14 @@ extension DeploymentScan {
         // A deletion waits for every migration, and so does a change that was held back.
         guard
             !jobs.contains(where: {
-                $0.change == .delete || $0.change.isRelease && $0.mark.isBehind
+                $0.change == .delete || ($0.change.isRelease && $0.mark.isBehind)
             })
         else { return Set(failed.map(\.key)) }
         // An earlier deployment can have created a job that still waits for its first run.
         let waiting = jobs.filter {
-            $0.change.isRelease
-                || $0.record.job?.isWanted == true && !$0.record.hasEverSucceeded
-                    && $0.record.token <= $0.record.definitionToken
+            let record = $0.record
+            let hasNeverRun = !record.hasEverSucceeded && record.token <= record.definitionToken
+            return $0.change.isRelease || (hasNeverRun && record.job?.isWanted == true)
         }
         return self.dependencies(of: waiting).intersection(failed.map(\.key))
     }

@@ -25,8 +25,11 @@ struct DeploymentWait: Sendable {
     private var lastToken: Token?
 
     init(for record: KeyRecord?, at now: ClockReading) {
-        (self.generation, self.lastToken) = (record?.job?.generation, record?.lastOutcome?.token)
-        (self.startedAt, self.progressAt, self.unboundedAt) = (now, now, now)
+        self.generation = record?.job?.generation
+        self.lastToken = record?.lastOutcome?.token
+        self.startedAt = now
+        self.progressAt = now
+        self.unboundedAt = now
     }
 
     /// Notes the job's latest state, and returns whether the wait is over.
@@ -86,7 +89,7 @@ extension DeploymentScan {
         let isDone =
             spec.kind.waitsForWork
             ? hasHost
-            : record.idleReason == .finished || last?.status == .succeeded && record.holder == nil
+            : record.idleReason == .finished || (last?.status == .succeeded && record.holder == nil)
         let minimum = row.options.minimumHealthyTime
         // The rest of the pool would follow, and nothing of it would run.
         if isDone, spec.kind.isAwaitedUntilReady, !job.mark.isRestoration, let last,
@@ -140,7 +143,8 @@ extension DeploymentScan {
 
     /// Waits for a one-time job whose success must precede the changes of `dependents` (C17).
     mutating func awaitSuccess(of key: Key, for dependents: [Job], _ row: Deployment) {
-        let (record, marked) = (self.cache.keys[key]?.record, self.job(key))
+        let record = self.cache.keys[key]?.record
+        let marked = self.job(key)
         guard marked?.hasFailed != true else { return }
         let problem: String
         if record?.job?.canStartOnDemand == true {
@@ -166,7 +170,7 @@ extension DeploymentScan {
     mutating func awaitsMigration(_ job: Job, _ row: Deployment) -> Bool {
         guard job.record.holder != nil, job.record.isInterruptedByMark else { return false }
         let isMigration =
-            job.record.runsMigration() || job.change == .delete && job.record.runsTick
+            job.record.runsMigration() || (job.change == .delete && job.record.runsTick)
             || job.record.runsMigration(hasDependent: self.hasDependent(job))
         guard let key = isMigration ? job.key : self.migration(needing: job.key) else {
             return false

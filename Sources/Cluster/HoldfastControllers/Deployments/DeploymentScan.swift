@@ -24,7 +24,9 @@ struct DeploymentScan {
         let mark: DeploymentMark
 
         init(key: Key, record: KeyRecord, mark: DeploymentMark) {
-            (self.key, self.record, self.mark) = (key, record, mark)
+            self.key = key
+            self.record = record
+            self.mark = mark
         }
 
         var phase: DeploymentMark.Phase { self.mark.attempt.phase }
@@ -69,10 +71,12 @@ struct DeploymentScan {
     var time: WallTime { self.cache.clusterTime(at: self.now) }
 
     init(_ number: UInt64, _ memory: Memory, _ cache: ClusterCache, at now: EventTime) {
-        (self.number, self.cache, self.now) = (number, cache, now)
-        (self.memory, self.earlierWaits, self.row) = (
-            memory, memory.waits, cache.deployments[number]
-        )
+        self.number = number
+        self.cache = cache
+        self.now = now
+        self.memory = memory
+        self.earlierWaits = memory.waits
+        self.row = cache.deployments[number]
         self.memory.waits = [:]
         self.candidates = cache.candidates(at: now)
     }
@@ -95,7 +99,7 @@ struct DeploymentScan {
         let reverts = row.options.revertsOnFailure
         // C41: once a deployment deletes jobs, it stays open until they have exited.
         let mustFinish =
-            row.state == .reverting || row.prunes && (row.isReplacing || row.state == .pruning)
+            row.state == .reverting || (row.prunes && (row.isReplacing || row.state == .pruning))
         if let removed = self.removed, reverts ? row.state == .rolling : !mustFinish {
             self.row?.culprit = row.culprit ?? removed
             return self.end(reverts ? .reverting : .superseded, because: "\(removed) was deleted")
@@ -223,9 +227,8 @@ struct DeploymentScan {
             var point = RollbackPoint(before: self.number)
             point.base = (self.pool(of: job).point ?? job.record.rollbackPoint ?? point).base
             if isDeletion {
-                (current.deletion, current.info.set) = (
-                    point, job.mark.target?.set ?? current.info.set
-                )
+                current.deletion = point
+                current.info.set = job.mark.target?.set ?? current.info.set
             }
             // A higher number shows that this cache is stale.
             guard floor <= current.number, floor > 0 || savesOnlyRevision else { return floor }

@@ -71,7 +71,8 @@ struct DeploymentSubmission: Sendable {
         if case .abandoning = self.phase { return }
         guard self.phase != .committing else { return }
         guard !self.request.isDryRun else { return self.result = .refused(refusal) }
-        (self.phase, self.queue) = (.abandoning(refusal), [])
+        self.phase = .abandoning(refusal)
+        self.queue = []
     }
 
     private static func age(_ time: ClockReading?, _ now: EventTime) -> Duration {
@@ -112,7 +113,8 @@ struct DeploymentSubmission: Sendable {
                 self.refuse(.inProgress(key, owner))
             }
         }
-        (self.editedPhase, self.pausedAt) = (self.phase, nil)
+        self.editedPhase = self.phase
+        self.pausedAt = nil
         guard var row = self.ownRow(in: ledger) else {
             guard self.phase == .opening, self.request.continues == nil, !self.request.isDryRun
             else { return }
@@ -133,13 +135,14 @@ struct DeploymentSubmission: Sendable {
             }
         case .committing:
             guard row.batchCount == self.row?.batchCount else { return }
-            (row.nonce, row.batchCount) = (self.request.nonce, row.batchCount + 1)
-            (row.markCount, row.subject) = (
-                row.markCount + self.markCount, row.subject ?? self.subject
-            )
+            row.nonce = self.request.nonce
+            row.batchCount = row.batchCount + 1
+            row.markCount = row.markCount + self.markCount
+            row.subject = row.subject ?? self.subject
             row.prunes = row.prunes || self.prunes
             guard self.request.isLast else { return }
-            (row.isCommitted, row.isLaunched) = (true, row.markCount == 0)
+            row.isCommitted = true
+            row.isLaunched = row.markCount == 0
             row.enter(row.markCount == 0 ? .succeeded : .rolling, at: time)
         case .abandoning(.superseded(let successor)):
             row.successor = successor
@@ -172,7 +175,8 @@ struct DeploymentSubmission: Sendable {
         if !self.isAtJobs { self.progressAt = now.clocks }
         guard !self.request.isDryRun else {
             if self.phase == .opening {
-                (self.phase, self.survey) = (.planning, JobSetSurvey(ledger))
+                self.phase = .planning
+                self.survey = JobSetSurvey(ledger)
             }
             return
         }
@@ -192,11 +196,13 @@ struct DeploymentSubmission: Sendable {
             if self.request.options.kind == .restart || plans, ledger.isStaging(below: row.number) {
                 return self.pause(upTo: Deployment.stagingTimeout + Self.patience, at: now)
             }
-            (self.row, self.phase) = (row, self.needsSurvey ? .planning : .reading)
+            self.row = row
+            self.phase = self.needsSurvey ? .planning : .reading
             self.survey = self.needsSurvey ? JobSetSurvey(ledger) : nil
             self.queue = self.needsSurvey ? [] : self.request.jobs.indices.reversed()
         case .superseding where !self.owners.keys.contains { ledger[$0]?.isOpen == true }:
-            (self.owners, self.phase) = ([:], .marking)
+            self.owners = [:]
+            self.phase = .marking
             self.queue = exchange(&self.unmarked, with: []).reversed()
         case .planning, .reading, .superseding, .marking, .committing, .abandoning: break
         }
@@ -237,7 +243,8 @@ struct DeploymentSubmission: Sendable {
 
     /// The first few names of the pools and jobs that change.
     private var subject: String? {
-        var (names, seen) = ([Key](), Set<Key>())
+        var names = [Key]()
+        var seen = Set<Key>()
         for (job, effect) in zip(self.request.jobs, self.effects) where effect.change != .keep {
             let name = job.key.template ?? job.key
             if seen.insert(name).inserted { names.append(name) }
@@ -279,7 +286,8 @@ struct DeploymentSubmission: Sendable {
                 self.result = .planned(plan)
                 return []
             }
-            (refusal, self.prunes) = (plan.refusal, plan.prunes)
+            refusal = plan.refusal
+            self.prunes = plan.prunes
             // Its revert could bring back a job that the plan has not seen, and end before the staging.
             for (key, record) in plan.records.sorted(by: { $0.key < $1.key })
             where refusal == nil && record.fence != self.row?.number {
@@ -331,7 +339,10 @@ struct DeploymentSubmission: Sendable {
 
     /// Returns the requests that are due, each with the index of its job.
     mutating func nextRequests(_ cache: ClusterCache, at now: EventTime) -> [(Int, NodeRequest)] {
-        if self.startedAt == nil { (self.startedAt, self.progressAt) = (now.clocks, now.clocks) }
+        if self.startedAt == nil {
+            self.startedAt = now.clocks
+            self.progressAt = now.clocks
+        }
         guard let row = self.row, self.result == nil,
             self.phase == .reading || self.phase == .marking
         else { return [] }
@@ -363,13 +374,14 @@ struct DeploymentSubmission: Sendable {
                 continue
             }
             var staging = DeploymentStep.MarkParameters()
-            (staging.batch, staging.isInstance) = (row.batchCount, job.key.template != nil)
-            (staging.owner, staging.isOwnerCommitted) = (
-                owner, self.ledger[owner]?.isCommitted == true
-            )
+            staging.batch = row.batchCount
+            staging.isInstance = job.key.template != nil
+            staging.owner = owner
+            staging.isOwnerCommitted = self.ledger[owner]?.isCommitted == true
             staging.expectedRevision = job.expectedRevision
             if let base = job.base {
-                (staging.point, staging.keepsBase) = (RollbackPoint(at: base), true)
+                staging.point = RollbackPoint(at: base)
+                staging.keepsBase = true
             } else if job.key.template.map(self.changedPools.contains) != false, owner > 0 {
                 staging.point = self.points[job.key.template ?? job.key]
                 staging.keepsBase = job.key.template == nil && staging.point != nil

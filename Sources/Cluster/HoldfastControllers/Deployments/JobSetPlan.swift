@@ -59,7 +59,8 @@ package struct JobSetPlan: Equatable, Sendable {
         // The sets of a counted pool's instances, which a definition without a set leaves there.
         let poolSets = request.jobs.filter { $0.target.set == nil && $0.key.template != nil }
             .compactMap { record($0.key).set(ledger).map { ByteEqualString($0) } }
-        var (unconfirmed, elsewhere) = ([Key](), [(key: Key, set: String)]())
+        var unconfirmed = [Key]()
+        var elsewhere = [(key: Key, set: String)]()
         for key in candidates.subtracting(sets.declared).sorted() {
             let record = record(key)
             let set = record.set(ledger)
@@ -68,7 +69,8 @@ package struct JobSetPlan: Equatable, Sendable {
                 key.numberedPool.map(sets.counted.contains) == true && record.job?.revision != nil
                 && (relation != .foreign
                     || set.map { poolSets.contains(ByteEqualString($0)) } == true)
-            guard isSurplus || relation != nil && relation != .foreign else { continue }
+            let isRelated = relation != nil && relation != .foreign
+            guard isSurplus || isRelated else { continue }
             self.records[key] = record
             var leftover = Leftover(key: key)
             if relation == .adopted {
@@ -76,13 +78,13 @@ package struct JobSetPlan: Equatable, Sendable {
             }
             let isConfirmed =
                 isSurplus || sets.prunes || named.contains(key)
-                || record.fence == request.continues && record.mark?.attempt.change == .delete
+                || (record.fence == request.continues && record.mark?.attempt.change == .delete)
             if cache.tasks[key]?.isDone == false {
                 leftover.reasonToKeep = "the queue has unfinished tasks"
             } else if !isConfirmed, !record.canRun, record.isComplete, record.standingFailure == nil
             {
                 leftover.reasonToKeep = "it has finished, and only --prune deletes it"
-            } else if let set, relation == .sibling || relation == .foreign && !sets.overrides {
+            } else if let set, relation == .sibling || (relation == .foreign && !sets.overrides) {
                 elsewhere.append((key, set))
             } else if !isConfirmed {
                 unconfirmed.append(key)
@@ -115,7 +117,8 @@ package struct JobSetPlan: Equatable, Sendable {
             else { return nil }
             var job = DeploymentRequest.Job(
                 leftover.key, leftover.reasonToKeep == nil ? .delete : .keep)
-            (job.target.set, job.reasonToKeep) = (leftover.newSet, leftover.reasonToKeep)
+            job.target.set = leftover.newSet
+            job.reasonToKeep = leftover.reasonToKeep
             return job
         }
     }
@@ -241,7 +244,7 @@ package struct JobSetPlan: Equatable, Sendable {
             else { return false }
             return record.ownPause?.lasts(beyond: now) == true || record.idleReason == .held
                 || record.schedule?.held != nil
-                || record.job?.isStoppedByUser == true && !record.isStoppedByWindow
+                || (record.job?.isStoppedByUser == true && !record.isStoppedByWindow)
         }
         guard !suspended.isEmpty else { return nil }
         return Refusal(

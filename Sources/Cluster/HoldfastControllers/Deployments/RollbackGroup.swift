@@ -119,7 +119,7 @@ package struct RollbackGroup {
             if change == .delete, !remains { revision = member.revisions.first }
             guard
                 revision != nil || change == .create
-                    || remains && member.record.job?.isTransient != true
+                    || (remains && member.record.job?.isTransient != true)
             else { return }
             targets[member.key] = self.target(member, revision, as: row.options.role)
             targets[member.key]?.set = member.revisions.first?.info.set
@@ -216,7 +216,7 @@ package struct RollbackGroup {
         let living = self.members.filter { $0.record.job?.revision != nil }
         let isWhole =
             named.contains(self.name)
-            || !living.isEmpty && living.allSatisfy { named.contains($0.key) }
+            || (!living.isEmpty && living.allSatisfy { named.contains($0.key) })
         return self.members.filter { isWhole || named.contains($0.key) }
     }
 
@@ -246,7 +246,8 @@ package struct RollbackGroup {
             // The latest revision at the oldest point names that moment.
             let ordered = groups.map { ($0, $0.members[0].revision(before: oldest)) }
                 .sorted { $0.1?.position ?? 0 > $1.1?.position ?? 0 }
-            let (all, number) = (ordered.map(\.0), ordered[0].1?.number ?? 0)
+            let all = ordered.map(\.0)
+            let number = ordered[0].1?.number ?? 0
             let command = "'holdfast undo \(shell: all.map(\.name.text)) --to \(shell: number)'"
             let works = (try? Self.plan(all, named, to: number, as: .administrator)) != nil
             throw Refusal(
@@ -272,7 +273,8 @@ package struct RollbackGroup {
                 why: "revision \(number) of '\(key)' does not exist, or is too old",
                 next: "run 'holdfast revisions \(shell: key)' to list the revisions")
         }
-        let (base, isAlone) = (chosen.position + 1, selections.joined().count == 1)
+        let base = chosen.position + 1
+        let isAlone = selections.joined().count == 1
         // The revert of the same deployment can have replaced the revision.
         let isFound = first.revision(before: base)?.number == number
         return try zip(groups, selections).map { (group, selection) throws(Refusal) in
@@ -288,7 +290,8 @@ package struct RollbackGroup {
                 return member.revision(before: oldest + 1).map { $0.spec == target.spec }
                     ?? (target.status != .failed)
             }
-            guard isAlone || isFound && isUniform && oldest != nil else {
+            let hasCommonTarget = isFound && isUniform && oldest != nil
+            guard isAlone || hasCommonTarget else {
                 throw Refusal(
                     why:
                         "'\(group.name)' has no whole release from the time of revision \(number) of '\(first.key)'",
@@ -310,7 +313,8 @@ package struct RollbackGroup {
     {
         var jobs: [DeploymentRequest.Job] = []
         for member in members {
-            let (revision, present) = (find(member), member.record.job)
+            let revision = find(member)
+            let present = member.record.job
             guard
                 revision != nil || present?.isTransient == false
                     || member.record.mark?.isBehind == true
@@ -324,7 +328,8 @@ package struct RollbackGroup {
             // A deleted job returns to its last set, and any other job stays in its own.
             if present == nil { target.set = member.revisions.first?.info.set }
             var job = DeploymentRequest.Job(member.key, target)
-            (job.expectedFence, job.base) = (member.record.fence, base ?? 0)
+            job.expectedFence = member.record.fence
+            job.base = base ?? 0
             // The deletion keeps the fence, and a revival needs another plan.
             if member.isDropped { job.expectedRevision = present?.revision?.number }
             job.restoredRevision = target.change(of: present) == .keep ? nil : revision?.number

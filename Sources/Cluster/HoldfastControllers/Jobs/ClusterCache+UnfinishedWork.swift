@@ -50,7 +50,8 @@ extension ClusterCache {
     }
 
     private func work(_ tick: WallTime, of record: KeyRecord, on host: HostName) -> UnfinishedWork {
-        var (work, link) = (UnfinishedWork(host: host, id: "\(tick.milliseconds)"), record)
+        var work = UnfinishedWork(host: host, id: "\(tick.milliseconds)")
+        var link = record
         while work.predecessors.count < Self.chainLimit,
             let key = link.followedKey(record: { self.keys[$0]?.record }),
             let next = self.keys[key]?.record

@@ -12,8 +12,10 @@ package struct PoolTurn: Codable, Equatable, Sendable {
     let deployment: UInt64?
 
     package init(_ instance: Key, token: Token, move: UInt64, deployment: UInt64? = nil) {
-        (self.instance, self.token) = (instance.text, token)
-        (self.move, self.deployment) = (move, deployment)
+        self.instance = instance.text
+        self.token = token
+        self.move = move
+        self.deployment = deployment
     }
 }
 
@@ -119,7 +121,8 @@ struct PoolController: Controller {
             else { continue }
             var read: Key?
             if case .read(let key) = request {
-                (read, self.confirmations[pool]) = (key, confirmation ?? Confirmation(turn: turn))
+                read = key
+                self.confirmations[pool] = confirmation ?? Confirmation(turn: turn)
             }
             self.busyPools.insert(pool)
             requests.append(.node(request, Tag(pool: pool, read: read)))
@@ -158,7 +161,7 @@ struct PoolController: Controller {
         func confirm(_ key: Key?) -> NodeRequest? {
             guard let key else { return nil }
             let cached = cache.keys[key]?.record
-            return confirmed[key].map { $0 == cached || $0.job == nil && cached?.job == nil }
+            return confirmed[key].map { $0 == cached || ($0.job == nil && cached?.job == nil) }
                 == true ? nil : .read(key)
         }
         let refuse = next.refusal
@@ -308,7 +311,7 @@ struct PoolController: Controller {
         -> Bool
     {
         guard let other = sibling.record.move, other.wasReady, move.drain != nil,
-            other.isFailure || other.phase == .started && sibling.condition == .broken
+            other.isFailure || (other.phase == .started && sibling.condition == .broken)
         else { return false }
         guard other.origin != move.origin else { return other.drain == move.drain }
         return move.wasBlocked && other.wasBlocked

@@ -77,7 +77,10 @@ struct RunHistoryController: Controller {
         var update = self.pending.removeValue(forKey: key) ?? PendingUpdate(round: self.round)
         if let outcome { update.history.add([outcome]) }
         update.history.add(ticks: trimmed)
-        if now.job == nil { (update.deletedThroughToken, update.comparedToken) = (now.token, nil) }
+        if now.job == nil {
+            update.deletedThroughToken = now.token
+            update.comparedToken = nil
+        }
         self.pending[key] = update
         return false
     }
@@ -112,7 +115,8 @@ struct RunHistoryController: Controller {
     private mutating func reportRecovery() -> [ControllerRequest<Void>] {
         guard self.isWarning, self.pending.count <= self.maxPendingKeys / 2 else { return [] }
         let text = "the run history backlog has cleared; records dropped: \(self.droppedCount)"
-        (self.droppedCount, self.isWarning) = (0, false)
+        self.droppedCount = 0
+        self.isWarning = false
         return [
             .effect(.logEvent(ClusterEventLogEntry(kind: .warning, text: text))),
             .effect(.setWarnings([], subject: Self.warningSubject)),

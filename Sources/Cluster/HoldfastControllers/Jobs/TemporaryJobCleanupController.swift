@@ -43,7 +43,7 @@ struct TemporaryJobCleanupController: Controller {
             let ageMilliseconds = time.milliseconds - (job.last?.endedAt ?? time).milliseconds
             let isDelivered = self.isHook(job.key) && job.last?.status == .succeeded
             guard
-                isDelivered && hookCount > Self.maxRetainedMessages
+                (isDelivered && hookCount > Self.maxRetainedMessages)
                     || ageMilliseconds > Self.retentionMilliseconds
             else { return nil }
             guard !self.isHook(job.key) else { return .node(.change(job.key, .remove), ()) }

@@ -31,7 +31,10 @@ package struct QueueController: Controller {
         ) {
             self.recoveryBase = configuration?.origin?.base ?? 0
             self.voters = Set(configuration?.voters.map(\.host).filter(isReachable) ?? [])
-            (self.tasks, self.hosts, self.entry, self.key) = (tasks, hosts, entry, key)
+            self.tasks = tasks
+            self.hosts = hosts
+            self.entry = entry
+            self.key = key
         }
     }
 
@@ -88,7 +91,7 @@ package struct QueueController: Controller {
         case .key(_, let before, let now):
             guard now.record.kind == .task else { return false }
             return now.record.isIdleSlot
-                || self.stagingQueues.isEmpty && now.record.lastTurn != before?.lastTurn
+                || (self.stagingQueues.isEmpty && now.record.lastTurn != before?.lastTurn)
         case .entry(let entry, _, _):
             return QueuedTaskID(entry).map { !self.stagingQueues.contains($0.queue) } ?? false
         case .session, .host, .nextConfiguration, .unreadable: return false
@@ -117,7 +120,9 @@ package struct QueueController: Controller {
 
     /// Discards the dispatchers, because another host now dispatches the queues.
     package mutating func standBy() {
-        (self.dispatchers, self.stagingQueues, self.isPermitImminent) = ([:], [], false)
+        self.dispatchers = [:]
+        self.stagingQueues = []
+        self.isPermitImminent = false
         self.bursts = [:]
     }
 
@@ -150,8 +155,10 @@ package struct QueueController: Controller {
                 queue: record?.job, index: index,
                 hosts: cache.hosts(record?.job?.spec.placement ?? Placement()), entry: cache.entry,
                 slot: cache.key)
-            (queue.recoveryBase, queue.voters) = (cache.recoveryBase, cache.voters)
-            (queue.roundTrip, queue.isUnreadable) = (cache.roundTrip, cache.isUnreadable)
+            queue.recoveryBase = cache.recoveryBase
+            queue.voters = cache.voters
+            queue.roundTrip = cache.roundTrip
+            queue.isUnreadable = cache.isUnreadable
             queue.isPaused = record?.isQueuePaused(at: now) == true
             operations += self.dispatchers[name, default: QueueDispatcher(name)].steps(
                 queue, at: now

@@ -49,7 +49,8 @@ struct TemplateKeyController: Controller {
             let template = key.template, let status = now.record.lastOutcome?.status
         {
             let hasFailed = now.record.isFailedTemplateKey
-            if hasFailed || before.holder?.isReady == true && status != .interrupted {
+            let hasWorked = before.holder?.isReady == true && status != .interrupted
+            if hasFailed || hasWorked {
                 self.results[template, default: [:]][!hasFailed] = before.job?.spec
             }
             return hasFailed
@@ -111,7 +112,8 @@ struct TemplateKeyController: Controller {
             let release = record.job?.revision?.lineage.release,
             AutomaticJobChange.noteKey(release: release, hasWorked: true).affects(record)
         else { return nil }
-        let (index, time) = (cache.templateKeys[template], cache.clusterTime(at: now))
+        let index = cache.templateKeys[template]
+        let time = cache.clusterTime(at: now)
         let hasWorked =
             results[true] == spec
             || (index?.held[spec] ?? []).contains {

@@ -110,7 +110,8 @@ extension Node {
         let delay = isHeld ? .zero : record.delay
         let order = self.claimOrder(for: key, record, last: last)
         let mayBegin = isHeld || record.canStart(at: self.wall)
-        if self.mayOffer(key) || mayBegin && self.takesOverOffer(key, claimableFor: waited - delay)
+        if self.mayOffer(key)
+            || (mayBegin && self.takesOverOffer(key, claimableFor: waited - delay))
         {
             self.offer(
                 key, to: order, claimableFor: mayBegin ? waited - delay : .zero, waited: waited)
@@ -152,7 +153,8 @@ extension Node {
     ///
     /// A voter notices a claim by its prepare request, and a non-voter only once it is chosen.
     private func noticeDelay(of order: [HostName], count: Int) -> Duration {
-        var (delay, remaining) = (Duration.zero, count)
+        var delay = Duration.zero
+        var remaining = count
         for host in order where host != self.settings.host {
             guard remaining > 0 else { break }
             guard !self.isUnresponsive(host) else { continue }
@@ -332,7 +334,7 @@ extension Node {
         if next.isIdleSlot { return self.nextTask(in: key, next) }
         // C17: a non-voter must read the dependencies first.
         guard next.isClaimableWithoutDelay, let spec = next.job?.spec, spec.kind != .task,
-            spec.dependencies.isEmpty || self.isVoter && self.unmetDependencies(of: next).isEmpty
+            spec.dependencies.isEmpty || (self.isVoter && self.unmetDependencies(of: next).isEmpty)
         else { return nil }
         // mutant c20PlacementIsObeyed: true
         guard self.claimOrder(for: key, next).hosts.first == self.settings.host else { return nil }

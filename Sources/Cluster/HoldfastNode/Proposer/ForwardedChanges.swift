@@ -40,7 +40,7 @@ struct ForwardedChanges: Sendable {
         guard !change.wasForwarded, change.through == nil else { return false }
         // P9 °: the primary would not know that the change may already be applied.
         let isUnresolved = change.firstProposed != nil && !change.change.isIdempotent
-        guard !isUnresolved || !change.mayBeCollected && !change.proposals.isEmpty else {
+        guard !isUnresolved || (!change.mayBeCollected && !change.proposals.isEmpty) else {
             return false
         }
         // The primary gives up early enough for its response to arrive before the deadline.
@@ -50,7 +50,8 @@ struct ForwardedChanges: Sendable {
         guard remaining > detector.turnDuration(of: primary) else { return false }
         let margin =
             Self.ballotDuration + detector.turnDuration(of: primary) + outbox.roundTrip.backlog * 2
-        let (attempt, isRead) = (outbox.nextID(), isUnresolved || change.change == .identity)
+        let attempt = outbox.nextID()
+        let isRead = isUnresolved || change.change == .identity
         let limits = ForwardLimits(
             above: above, through: above + Self.counterRange,
             timeout: max(remaining - margin, remaining / 2))

@@ -22,7 +22,8 @@ extension Node {
         var report = RecoverySurvivorReport(mark: nil)
         guard let configuration = self.configuration else { return report }
         let activeVersion = self.acceptor.activeConfiguration.version
-        report.isVoter = self.isVoter && activeVersion == configuration.version || self.isRecovering
+        report.isVoter =
+            (self.isVoter && activeVersion == configuration.version) || self.isRecovering
         report.isSource = configuration.isTransferSource(
             self.localVoter, activeVersion: activeVersion)
         report.isAmnesic = self.rollbackDetector.isAmnesic
@@ -148,7 +149,8 @@ extension Node {
     func refusal(
         toRecoverWithout lost: [HostName], _ configuration: ClusterConfiguration
     ) -> MembershipRefusal? {
-        let (local, host) = (self.survivorReport, self.settings.host)
+        let local = self.survivorReport
+        let host = self.settings.host
         if let unknown = lost.first(where: { !self.hosts.contains($0) }) {
             return .unknownHost(unknown)
         }

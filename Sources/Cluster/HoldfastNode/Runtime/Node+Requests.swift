@@ -192,8 +192,12 @@ extension Node {
     private func response(to outcome: RegisterChangeOutcome, of key: Key) -> NodeResponse {
         let (found, refusal): (Accepted?, KeyRecordChange.Refusal?)
         switch outcome {
-        case .chosen(let accepted): (found, refusal) = (accepted, nil)
-        case .refused(.key(let reason), let accepted): (found, refusal) = (accepted, reason)
+        case .chosen(let accepted):
+            found = accepted
+            refusal = nil
+        case .refused(.key(let reason), let accepted):
+            found = accepted
+            refusal = reason
         case .refused(.identity, nil): return .chosen(nil)
         case .refused(.unsupportedFormat, _): return .unreadable(.key(key))
         case .refused, .unknown: return .unknown

@@ -123,7 +123,9 @@ struct LocalSession: Sendable {
         // M22: this host may have left its cluster while the guard was away.
         if configuration == nil, hello.runs.isEmpty, let session = hello.session {
             outbox.add(.sendToGuard(.retire(epoch: session.epoch)))
-            (hello.retiredThrough, hello.session, hello.isFenced) = (session.epoch, nil, false)
+            hello.retiredThrough = session.epoch
+            hello.session = nil
+            hello.isFenced = false
         }
         self.guardLink = ConnectedGuard(
             hello: hello, isShuttingDown: hello.isShuttingDown, isFenced: hello.isFenced,

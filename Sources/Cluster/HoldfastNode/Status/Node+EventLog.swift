@@ -30,7 +30,7 @@ extension Node {
         }
         let previous = now.token == before?.token ? before?.holder : nil
         if let holder = now.holder,
-            previous == nil || previous?.status == nil && holder.status != nil
+            previous == nil || (previous?.status == nil && holder.status != nil)
         {
             switch holder.phase {
             case .starting:

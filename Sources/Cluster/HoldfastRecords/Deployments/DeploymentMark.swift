@@ -81,13 +81,14 @@ package struct DeploymentMark: Hashable, Sendable {
     @Indirect package var target: DeploymentTarget?
 
     package init(_ number: UInt64, _ change: Change) {
-        (self.number, self.attempt) = (number, Attempt(change))
+        self.number = number
+        self.attempt = Attempt(change)
     }
 
     package var isRevert: Bool { self.reverted != nil }
     package var isPending: Bool { !self.isClosed && self.attempt.phase.isPending }
     package var isInProgress: Bool {
-        self.isPending || !self.isClosed && self.attempt.phase == .started
+        self.isPending || (!self.isClosed && self.attempt.phase == .started)
     }
 }
 
@@ -173,9 +174,11 @@ extension KeyRecord {
     /// Ends the deployment's hold on the job, and notes what it has left unfinished (C37).
     package mutating func closeMark(isCommitted: Bool) {
         guard var mark = self.mark, !mark.isClosed else { return }
-        let (change, phase) = (mark.attempt.change, mark.attempt.phase)
+        let change = mark.attempt.change
+        let phase = mark.attempt.phase
         if !isCommitted, phase == .staged, !mark.isRevert {
-            (mark.point, mark.attempt.change) = (nil, .keep)
+            mark.point = nil
+            mark.attempt.change = .keep
         } else if change.isRelease, !phase.isApplied {
             // An instance that is still needed can stay permanently, and must not hold the point back.
             if change != .delete || phase != .blocked { mark.isBehind = true }
@@ -190,7 +193,8 @@ extension KeyRecord {
         if movesSet, let target = mark.target, target.movesSet(of: self.job) {
             self.job?.revision?.set = target.set
         }
-        (mark.isClosed, mark.target) = (true, nil)
+        mark.isClosed = true
+        mark.target = nil
         self.mark = mark
     }
 
@@ -210,13 +214,13 @@ extension KeyRecord {
         if run.status == .failed, !run.details.followsSignal {
             // A failure to start may be the fault of the host. A slow one on a second host is not.
             let isBeforeReady =
-                run.failedBeforeCommand || !holder.isReady && job.spec.needsRunner
+                run.failedBeforeCommand || (!holder.isReady && job.spec.needsRunner)
             let isOnSecondHost =
                 mark.attempt.failedRun.map { $0.session.host != run.session.host } == true
             let isRetried =
                 self.shouldRun && hasUntriedHost && job.spec.restart.moveAfter != nil
                 && self.hostFailures.triedCount < JobFailuresByHost.requiredHostCount
-            isFatal = !isBeforeReady || !isRetried || isOnSecondHost && !run.failedBeforeCommand
+            isFatal = !isBeforeReady || !isRetried || (isOnSecondHost && !run.failedBeforeCommand)
             guard isFatal || isStarted else { return }
         } else if run.status == .failed || run.status == .interrupted {
             // The next run is watched instead, but a revision that takes its hosts down must fail.
@@ -240,9 +244,8 @@ extension JobSpec {
             var work = JobSpec(
                 command: spec.command, environment: spec.environment, directory: spec.directory,
                 user: spec.user)
-            (work.container, work.plan.environmentFiles) = (
-                spec.container, spec.plan.environmentFiles
-            )
+            work.container = spec.container
+            work.plan.environmentFiles = spec.plan.environmentFiles
             work.container?.disposable = []
             return work
         }
@@ -297,9 +300,12 @@ extension ByteReader {
         var mark = DeploymentMark(try self.smallCounter(), .keep)
         guard let batch = UInt32(exactly: try self.varint()) else { throw .tooLarge }
         mark.batch = batch
-        (mark.isInstance, mark.hasDependent) = (try self.bool(), try self.bool())
-        (mark.isRestoration, mark.isClosed) = (try self.bool(), try self.bool())
-        (mark.lastRevision, mark.provenToken) = (try self.smallCounter(), try self.smallCounter())
+        mark.isInstance = try self.bool()
+        mark.hasDependent = try self.bool()
+        mark.isRestoration = try self.bool()
+        mark.isClosed = try self.bool()
+        mark.lastRevision = try self.smallCounter()
+        mark.provenToken = try self.smallCounter()
         mark.attempt = try self.attempt()
         if try self.bool() { mark.reverted = try self.attempt() }
         if try self.bool() { mark.target = try self.deploymentTarget(decodeSpec) }
@@ -308,9 +314,11 @@ extension ByteReader {
 
     private mutating func attempt() throws(WireFormatError) -> DeploymentMark.Attempt {
         var attempt = DeploymentMark.Attempt(try self.tag())
-        (attempt.phase, attempt.baseline) = (try self.tag(), try self.smallCounter())
+        attempt.phase = try self.tag()
+        attempt.baseline = try self.smallCounter()
         if try self.bool() { attempt.failedRun = try self.runOutcome() }
-        (attempt.hasRelapsed, attempt.interruptions) = (try self.bool(), try self.byte())
+        attempt.hasRelapsed = try self.bool()
+        attempt.interruptions = try self.byte()
         attempt.note = try self.runMessage()
         return attempt
     }

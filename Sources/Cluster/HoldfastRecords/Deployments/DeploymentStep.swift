@@ -63,7 +63,9 @@ package struct DeploymentStep: Hashable, Sendable {
     package var action: Action
 
     package init(_ number: UInt64, isRevert: Bool = false, _ action: Action) {
-        (self.number, self.isRevert, self.action) = (number, isRevert, action)
+        self.number = number
+        self.isRevert = isRevert
+        self.action = action
     }
 
     /// Returns the step that decides the outcome of the change that `record` shows.
@@ -98,7 +100,8 @@ package struct DeploymentStep: Hashable, Sendable {
         case .close(let isCommitted): next.closeMark(isCommitted: isCommitted)
         case .revert(let target) where !mark.isRevert:
             next.closeMark(isCommitted: true)
-            (mark.reverted, mark.isBehind) = (mark.attempt, next.mark?.isBehind == true)
+            mark.reverted = mark.attempt
+            mark.isBehind = next.mark?.isBehind == true
             next.assign(target, to: mark)
         case .promote(let promotion) where isCurrent && mark.isPending:
             return record.promoting(promotion, hasTurn: false, at: now, counter, isClosed)
@@ -109,12 +112,15 @@ package struct DeploymentStep: Hashable, Sendable {
         case .judge(record.observation, let phase, let note)
         where isCurrent && (phase != mark.attempt.phase || mark.attempt.hasRelapsed):
             if phase == .succeeded, mark.attempt.hasRelapsed {
-                (mark.attempt.hasRelapsed, mark.attempt.failedRun) = (false, nil)
+                mark.attempt.hasRelapsed = false
+                mark.attempt.failedRun = nil
             }
             if let target = mark.target, target.movesSet(of: record.job) {
                 next.job?.revision?.set = target.set
             }
-            (mark.attempt.phase, mark.attempt.note, mark.target) = (phase, note, nil)
+            mark.attempt.phase = phase
+            mark.attempt.note = note
+            mark.target = nil
             if phase == .succeeded, record.isServing { mark.provenToken = record.token }
             next.mark = mark
         case .stage, .revert, .promote, .takeTurn, .judge: return .keep(.already)
@@ -144,14 +150,16 @@ extension KeyRecord {
         guard self.fence == staging.owner, self.fence < number else { return false }
         // mutant c25RevisionIsCompared: true
         let isExpected = staging.expectedRevision ?? self.revisionNumber == self.revisionNumber
-        guard isExpected || target.action == .delete && self.job == nil else { return false }
+        guard isExpected || (target.action == .delete && self.job == nil) else { return false }
         self.closeMark(isCommitted: staging.isOwnerCommitted)
         var mark = DeploymentMark(number, .keep)
-        (mark.batch, mark.isInstance) = (staging.batch, staging.isInstance)
+        mark.batch = staging.batch
+        mark.isInstance = staging.isInstance
         mark.hasDependent = self.mark?.hasDependent == true
         mark.provenToken = self.mark?.provenToken ?? 0
         mark.lastRevision = max(self.revisionNumber, self.mark?.lastRevision ?? 0)
-        (mark.earlierPoint, mark.isBehind) = (self.rollbackPoint, self.mark?.isBehind == true)
+        mark.earlierPoint = self.rollbackPoint
+        mark.isBehind = self.mark?.isBehind == true
         if staging.point != nil || target.change(of: self.job).isRelease {
             mark.point = self.nextPoint(before: number, staging, at: now)
         }
@@ -202,7 +210,8 @@ extension KeyRecord {
             let needsTurn = mark.isInstance && mark.attempt.change != .delete && self.isServing
             if needsTurn, !hasTurn {
                 guard mark.attempt.phase == .staged else { return .keep(.already) }
-                (mark.attempt.phase, mark.hasDependent) = (.waiting, promotion.hasDependent)
+                mark.attempt.phase = .waiting
+                mark.hasDependent = promotion.hasDependent
                 next.mark = mark
                 return .write(next)
             }
@@ -225,9 +234,9 @@ extension KeyRecord {
         case .write(let changed)?: next = changed
         case .keep(.already)?, .keep(.unknownKey)?, nil: break
         case .keep?, .needsCounter?:
-            (mark.attempt.phase, mark.attempt.note, mark.target) = (
-                .blocked, "it needs its client to run", nil
-            )
+            mark.attempt.phase = .blocked
+            mark.attempt.note = "it needs its client to run"
+            mark.target = nil
             next.mark = mark
             return .write(next)
         }
@@ -253,7 +262,8 @@ extension KeyRecord {
                 : "is not run again, although it has not succeeded"
         }
         if target.action != .restart { mark.isBehind = false }
-        (mark.target, mark.hasDependent) = (nil, promotion.hasDependent)
+        mark.target = nil
+        mark.hasDependent = promotion.hasDependent
         next.beginWatch(mark, promotion)
         return .write(next)
     }
@@ -268,11 +278,14 @@ extension KeyRecord {
         else { return }
         if isNew || old.map({ !$0.set.hasSameBytes(as: target.set ?? $0.set) }) == true {
             mark.lastRevision = min(max(revision.number, mark.lastRevision) + 1, Limits.counter)
-            (revision.number, revision.set) = (mark.lastRevision, target.set ?? revision.set)
+            revision.number = mark.lastRevision
+            revision.set = target.set ?? revision.set
         }
         if isNew {
-            (revision.appliedAt, revision.lineage) = (now, RevisionLineage())
-            (revision.lineage.release, revision.lineage.replaced) = (mark.number, old?.number ?? 0)
+            revision.appliedAt = now
+            revision.lineage = RevisionLineage()
+            revision.lineage.release = mark.number
+            revision.lineage.replaced = old?.number ?? 0
         }
         self.job?.revision = revision
     }
@@ -284,17 +297,18 @@ extension KeyRecord {
         let keepsRun = self.holder != nil && self.holder?.generation == self.job?.generation
         mark.attempt.baseline = keepsRun ? max(self.token, 1) - 1 : self.token
         mark.attempt.phase = .succeeded
+        let isDue = self.shouldRun && !self.isScheduled
+        let isUnfinished = self.job?.isWanted == true && self.idleReason != .finished
+        let cannotRun = !promotion.hasHost || self.idleReason == .held
         if promotion.isStranded {
             mark.attempt.note = "had no host before, and is not awaited"
         } else if mark.isRevert, mark.attempt.change == .keep {
             // The revert has not changed the job, and its state must not hold back the others.
         } else if let run = self.standingFailure {
-            (mark.attempt.phase, mark.attempt.failedRun) = (.failed, run)
+            mark.attempt.phase = .failed
+            mark.attempt.failedRun = run
             mark.attempt.note = "was still not running"
-        } else if self.shouldRun && !self.isScheduled
-            || self.job?.isWanted == true && self.idleReason != .finished
-                && (!promotion.hasHost || self.idleReason == .held)
-        {
+        } else if isDue || (isUnfinished && cannotRun) {
             mark.attempt.phase = .started
         }
         self.mark = mark
@@ -357,23 +371,24 @@ extension ByteReader {
         case 1, 7:
             let target = try self.deploymentTarget(EncodedJobSpec.init(bytes:))
             var staging = DeploymentStep.MarkParameters()
-            (staging.batch, staging.isInstance) = (try self.integer(), try self.bool())
-            (staging.owner, staging.isOwnerCommitted) = (try self.smallCounter(), try self.bool())
+            staging.batch = try self.integer()
+            staging.isInstance = try self.bool()
+            staging.owner = try self.smallCounter()
+            staging.isOwnerCommitted = try self.bool()
             staging.expectedRevision = try self.bool() ? try self.varint() : nil
             if tag == 7 {
-                (staging.point, staging.keepsBase) = (
-                    try RollbackPoint.codec.read(&self), try self.bool()
-                )
+                staging.point = try RollbackPoint.codec.read(&self)
+                staging.keepsBase = try self.bool()
             }
             return .stage(target, staging)
         case 2: return .revert(try self.deploymentTarget(EncodedJobSpec.init(bytes:)))
         case 3, 8:
             var promotion = DeploymentStep.Promotion()
             promotion.repeatsFailure = tag == 8
-            (promotion.hasDependent, promotion.hasHost) = (try self.bool(), try self.bool())
-            (promotion.isStranded, promotion.revisionFloor) = (
-                try self.bool(), try self.smallCounter()
-            )
+            promotion.hasDependent = try self.bool()
+            promotion.hasHost = try self.bool()
+            promotion.isStranded = try self.bool()
+            promotion.revisionFloor = try self.smallCounter()
             return .promote(promotion)
         case 4: return .takeTurn(try self.counter())
         case 5:

@@ -36,7 +36,8 @@ package struct DeploymentTarget: Hashable, Sendable {
     }
 
     init(_ action: Action, _ definition: EncodedJobSpec?) {
-        (self.action, self.definition) = (action, definition)
+        self.action = action
+        self.definition = definition
     }
 
     /// Returns the effect of this target on a job.
@@ -68,7 +69,8 @@ package struct DeploymentTarget: Hashable, Sendable {
     /// Returns this target without its definition, for a job that already has it.
     var withoutDefinition: Self {
         var target = Self.keep
-        (target.set, target.isRestoration) = (self.set, self.isRestoration)
+        target.set = self.set
+        target.isRestoration = self.isRestoration
         return target
     }
 }
@@ -92,7 +94,8 @@ extension ByteReader {
         var target = DeploymentTarget(
             action, action == .define ? try decodeSpec(try self.jobSpecBytes()) : nil)
         target.set = try self.jobSet()
-        (target.isRestoration, target.isComplete) = (try self.bool(), try self.bool())
+        target.isRestoration = try self.bool()
+        target.isComplete = try self.bool()
         target.lineage = try self.bool() ? try self.revisionLineage() : nil
         return target
     }

@@ -39,7 +39,10 @@ package struct UnmetDependency: Hashable, Sendable {
         }
     }
 
-    package init(key: Key, reason: Reason) { (self.key, self.reason) = (key, reason) }
+    package init(key: Key, reason: Reason) {
+        self.key = key
+        self.reason = reason
+    }
 
     /// The description for users, such as "waiting for db".
     package var text: String {
@@ -192,8 +195,8 @@ extension KeyRecord {
         let isPaused = state.pause?.lasts(beyond: tick) == true
         let isUndecided = latest.map { $0 > state.decidedThrough } ?? false
         let hasRun = state.run.map { !$0.isBackfill || !state.queue.isEmpty } == true
-        return hasRun || isUndecided && state.held == nil && !isPaused
-            ? .tickInProgress : .tickFailed
+        let mayStillRun = isUndecided && state.held == nil && !isPaused
+        return hasRun || mayStillRun ? .tickInProgress : .tickFailed
     }
 
     /// Returns why a dependent of this job must wait, or `nil` if it may start.
@@ -273,7 +276,8 @@ extension [(key: Key, dependencies: [Key])] {
                 waiting[index] += 1
             }
         }
-        var (levels, level) = ([[Int]](), self.indices.filter { waiting[$0] == 0 })
+        var levels = [[Int]]()
+        var level = self.indices.filter { waiting[$0] == 0 }
         while !level.isEmpty {
             levels.append(level)
             level = level.flatMap { dependents.removeValue(forKey: self[$0].key) ?? [] }.filter {

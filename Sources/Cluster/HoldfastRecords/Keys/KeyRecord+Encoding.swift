@@ -217,7 +217,8 @@ extension ByteReader {
     mutating func jobDefinition(
         _ decodeSpec: ([UInt8]) throws(WireFormatError) -> EncodedJobSpec
     ) throws(WireFormatError) -> JobDefinition {
-        let (spec, generation) = (try decodeSpec(try self.jobSpecBytes()), try self.counter())
+        let spec = try decodeSpec(try self.jobSpecBytes())
+        let generation = try self.counter()
         let desiredState = try self.tag(JobDefinition.DesiredState.self)
         var job = JobDefinition(
             encodedSpec: spec, generation: generation, isWanted: false,
@@ -240,10 +241,11 @@ extension ByteReader {
     }
 
     mutating func runOutcome() throws(WireFormatError) -> RunOutcome {
-        let (token, session, termination) = (
-            try self.counter(), try self.session(), try self.termination()
-        )
-        let (cause, details) = (try self.tag(RunOutcome.Cause.self), try self.runDetails())
+        let token = try self.counter()
+        let session = try self.session()
+        let termination = try self.termination()
+        let cause = try self.tag(RunOutcome.Cause.self)
+        let details = try self.runDetails()
         return RunOutcome(
             token: token, session: session, termination: termination, cause: cause,
             endedAt: try self.wallTime(),

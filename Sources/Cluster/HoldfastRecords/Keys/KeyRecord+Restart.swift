@@ -38,7 +38,8 @@ extension KeyRecord {
         }
         // The message of a fenced run says that its link was lost.
         if let failure, report.cause != .fenced {
-            (details.message, details.launchFailure) = (failure, nil)
+            details.message = failure
+            details.launchFailure = nil
         }
         let outcome = RunOutcome(
             token: self.token, session: holder.session, termination: report.termination,

@@ -37,9 +37,12 @@ extension KeyRecord {
     package var specForKeys: JobSpec? {
         guard let job = self.job, job.kind == .template else { return nil }
         var spec = job.spec
-        (spec.maxInstances, spec.templateGeneration) = (nil, job.generation)
-        (spec.alertHooks, spec.summary) = (AlertHooks(), nil)
-        (spec.start, spec.restart.condition) = (.onDemand, .onFailure)
+        spec.maxInstances = nil
+        spec.templateGeneration = job.generation
+        spec.alertHooks = AlertHooks()
+        spec.summary = nil
+        spec.start = .onDemand
+        spec.restart.condition = .onFailure
         return spec
     }
 

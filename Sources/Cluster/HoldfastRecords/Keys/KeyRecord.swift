@@ -103,7 +103,8 @@ package struct KeyRecord: StoredRecord, Hashable, Sendable {
 
         init?(_ last: Nonce?, _ writers: RecentWriters) {
             guard last != nil || !writers.writes.isEmpty else { return nil }
-            (self.last, self.writers) = (last, writers)
+            self.last = last
+            self.writers = writers
         }
     }
 

@@ -134,7 +134,8 @@ extension ByteReader {
                 isReady: try self.bool(), text: try self.runMessage(), isStopping: try self.bool())
         case 9:
             let termination = try self.termination()
-            let (cause, details) = (try self.tag(RunOutcome.Cause.self), try self.runDetails())
+            let cause = try self.tag(RunOutcome.Cause.self)
+            let details = try self.runDetails()
             var report = KeyRecordChange.ExitReport(
                 termination: termination, cause: cause, endedAt: try self.wallTime(),
                 duration: try self.elapsedDuration(), details: details)

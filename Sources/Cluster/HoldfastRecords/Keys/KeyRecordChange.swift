@@ -137,7 +137,7 @@ package enum KeyRecordChange: Hashable, Sendable {
     ) -> Result {
         let result = self.evaluate(on: record, counter: counter, isClosed: isClosed)
         guard case .write(var next) = result,
-            next.move != nil || next.holder == nil && next.job?.isTransient == true
+            next.move != nil || (next.holder == nil && next.job?.isTransient == true)
         else { return result }
         next.endObsoleteMove()
         if next.job?.isTransient == true { next.dropCopiedDefinition() }
@@ -196,12 +196,9 @@ package enum KeyRecordChange: Hashable, Sendable {
             return .write(next)
         case .start(let request, let now):
             guard var job = next.job else { return .keep(.unknownKey) }
-            guard
-                !next.shouldRun && !(next.isScheduled && job.isWanted) || next.isGoingIdle
-                    || (next.holder == nil && next.delay > .zero)
-            else {
-                return .keep(.already)
-            }
+            let isStarted = next.shouldRun || (next.isScheduled && job.isWanted)
+            let isDelayed = next.holder == nil && next.delay > .zero
+            guard !isStarted || next.isGoingIdle || isDelayed else { return .keep(.already) }
             // An attached job cannot run without a client, and its client waits for only one run.
             guard job.kind != .attached else { return .keep(.declared) }
             next.endStop(at: now)
@@ -217,7 +214,8 @@ package enum KeyRecordChange: Hashable, Sendable {
                 var totals = next.totals ?? RunTotals()
                 totals.definitionRuns.hasSucceeded = hasWorked
                 totals.definitionRuns.hasFailed = totals.definitionRuns.hasFailed || !hasWorked
-                (next.totals, next.lastRequest) = (totals, request)
+                next.totals = totals
+                next.lastRequest = request
                 return .write(next)
             }
             if case .forget = change {
@@ -275,7 +273,8 @@ package enum KeyRecordChange: Hashable, Sendable {
                     clamping: now.milliseconds - holder.since.milliseconds)
             }
             holder.phase = .running(processID: processID)
-            (holder.isAwaitingReadiness, holder.statusText) = (!isReady, text)
+            holder.isAwaitingReadiness = !isReady
+            holder.statusText = text
             if isStopping { holder.isStopping = true }
             holder.failure = holder.failure ?? failure
             guard holder != next.holder else { return .keep(.already) }
@@ -320,7 +319,8 @@ package enum KeyRecordChange: Hashable, Sendable {
             guard next.queuePause != pause || next.window != record?.window else {
                 return .keep(.already)
             }
-            (next.queuePause, next.lastRequest) = (pause, request)
+            next.queuePause = pause
+            next.lastRequest = request
             return .write(next)
         case .window(let change, let request, let now):
             return change.apply(to: next, request, at: now)
@@ -448,7 +448,7 @@ package enum KeyRecordChange: Hashable, Sendable {
         let previous = isTransient || next.job?.isTransient == true ? nil : next.job
         let isStopped = previous?.isStoppedByUser == true
         let isWanted =
-            isTransient || previous?.isWanted == true || spec.start == .automatic && !isStopped
+            isTransient || previous?.isWanted == true || (spec.start == .automatic && !isStopped)
         // A holding can outlive its job definition. The generation continues from the holder's, so
         // that the old run is recognized as outdated.
         let generation = next.job?.generation ?? next.holder?.generation ?? 0
@@ -539,7 +539,7 @@ extension KeyRecord {
     /// Whether the run was asked to stop, which a start must not take back (C16).
     fileprivate var hasStoppedRun: Bool {
         // mutant c16StopIsFinal: false
-        self.holder != nil && self.job?.isWanted == false || self.isGoingIdle
+        (self.holder != nil && self.job?.isWanted == false) || self.isGoingIdle
     }
 
     /// Prepares a job for a user's start, after which only the ticks of a maintenance window can catch up.
@@ -564,7 +564,9 @@ extension KeyRecord {
 
     /// Deletes the job, and keeps only the key's token and its last outcome.
     mutating func forgetJob() {
-        (self.job, self.queuePause, self.hostFailures) = (nil, nil, JobFailuresByHost())
+        self.job = nil
+        self.queuePause = nil
+        self.hostFailures = JobFailuresByHost()
         self.window = nil
         KeyRecordChange.resetRestartState(&self)
     }
@@ -582,10 +584,8 @@ extension KeyRecord {
         guard self.holder == nil, !self.shouldRun, let spec = self.job?.spec else { return }
         // An alert that was given up is reported, and can be started again.
         let isOver = self.idleReason == .finished
-        guard
-            spec.kind == .task
-                || isOver && AlertJobRules.isSameMessage(spec, spec)
-        else { return }
+        let isDelivered = isOver && AlertJobRules.isSameMessage(spec, spec)
+        guard spec.kind == .task || isDelivered else { return }
         var rest = JobSpec(
             command: spec.command, user: spec.user, restart: RestartPolicy(condition: .never))
         rest.task = spec.task
@@ -603,7 +603,10 @@ extension KeyRecord {
     ///
     /// The deletion itself keeps the outcome for hosts and clients that have not seen it yet.
     mutating func clearOutcomeOfDeletedJob() {
-        if self.job == nil, self.holder == nil { (self.lastOutcome, self.totals) = (nil, nil) }
+        if self.job == nil, self.holder == nil {
+            self.lastOutcome = nil
+            self.totals = nil
+        }
     }
 
     /// Returns the `visibleRunFloor` for a new definition of the job.

@@ -54,7 +54,8 @@ package enum WindowChange: Hashable, Sendable {
             next.changeWindow(at: now) { $0.stop = nil }
         }
         // A job that has finished, has failed or is held stays so.
-        (next.idleReason, next.lastRequest) = (record.idleReason, request)
+        next.idleReason = record.idleReason
+        next.lastRequest = request
         return .write(next)
     }
 }

@@ -61,11 +61,12 @@ extension KeyRecord {
         // After a move, the holder records that the run works, which a stale cache cannot feign.
         let isMoving = self.move?.phase == .started
         if self.isServing, age >= minimum, !isMoving { return .works }
-        if age > self.delay + spec.moveTimeout || self.holder == nil && !canStart() {
+        if age > self.delay + spec.moveTimeout || (self.holder == nil && !canStart()) {
             return .broken
         }
         // An earlier run says nothing about one that is being replaced.
-        if isMoving || self.isReturning || self.holder?.isReady == true && !self.isServing {
+        let isBeingReplaced = self.holder?.isReady == true && !self.isServing
+        if isMoving || self.isReturning || isBeingReplaced {
             return .pending
         }
         return last == .failed || self.move?.phase == .failed

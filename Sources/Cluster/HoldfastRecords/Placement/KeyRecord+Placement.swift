@@ -59,7 +59,7 @@ extension KeyRecord {
         let isFailure = outcome.status == .failed
         let hasWorked =
             outcome.status == .succeeded || outcome.duration > Self.failureResetDuration
-            || !isFailure && holder.isReady && outcome.duration > Self.minimumStablePeriod
+            || (!isFailure && holder.isReady && outcome.duration > Self.minimumStablePeriod)
         if hasWorked {
             self.hostFailures.remove(host)
             self.hostFailures.removeExpired(at: outcome.endedAt)

@@ -36,7 +36,10 @@ package struct QueueDispatcher: Sendable {
             entry: @escaping (EntryID) -> EntryRecord?, slot: @escaping (Key) -> KeyRecord?
         ) {
             self.queue = queue?.kind == .queue ? queue : nil
-            (self.index, self.hosts, self.entry, self.slot) = (index, hosts, entry, slot)
+            self.index = index
+            self.hosts = hosts
+            self.entry = entry
+            self.slot = slot
         }
     }
 
@@ -302,8 +305,8 @@ package struct QueueDispatcher: Sendable {
     /// Returns whether the task's entry is known to have recorded a run (C11).
     private func isRecorded(_ turn: TaskAttempt.FinishedTurn, _ snapshot: Snapshot) -> Bool {
         turn.assignment.turn <= self.recordedTurns[turn.assignment.slot] ?? 0
-            || snapshot.index.assigned[turn.id]?.assignment != turn.assignment
-                && self.entry(turn.id, snapshot)?.hasLeft(turn.assignment) == true
+            || (snapshot.index.assigned[turn.id]?.assignment != turn.assignment
+                && self.entry(turn.id, snapshot)?.hasLeft(turn.assignment) == true)
     }
 
     /// Reads the task of the slot's oldest run if the cache does not show what became of it.
@@ -415,7 +418,9 @@ package struct QueueDispatcher: Sendable {
             !snapshot.isUnreadable(PermitLog.entry(of: self.name).register)
         else { return }
         let previous = snapshot.entry(PermitLog.entry(of: self.name))
-        var (log, planned, held) = (PermitLog(previous), [Step](), [Step]())
+        var log = PermitLog(previous)
+        var planned = [Step]()
+        var held = [Step]()
         self.nextPermit = log.nextPermit(limit, at: now)
         let count = log.availableCount(limit, at: now)
         self.assignDueTasks(known, atMost: count, snapshot, now, &planned)
@@ -453,7 +458,8 @@ package struct QueueDispatcher: Sendable {
             let assignment = QueuedTask.Assignment(
                 slot: number, turn: slot.highestTurn, entryToken: entry.token)
             task.phase = .assigned(assignment, isDeleted: false)
-            (task.assignedHost, task.isStaged) = (host, isStaged)
+            task.assignedHost = host
+            task.isStaged = isStaged
             self.add(
                 .write(task, ifToken: entry.token, timeToLive: nil), id, assignment, to: &steps)
             upcoming = due.next { self.inFlight[$0] == nil }
@@ -488,7 +494,8 @@ package struct QueueDispatcher: Sendable {
                 // A task that has run before waits for a free slot, because its host matters (C15).
                 guard let id = upcoming, self.entry(id, snapshot)?.task?.attempts.isEmpty == true
                 else { return }
-                let (number, host) = (open[index].number, open[index].host)
+                let number = open[index].number
+                let host = open[index].host
                 assign(number, &open[index].slot, to: host, isStaged: true)
                 self.hasStagedTasks = true
             }

@@ -76,7 +76,9 @@ package struct QueuedTaskID: Hashable, Sendable {
             id.text.utf8.count <= Self.idBytes,
             let key = try? Key("\(queue.text)/\(id.text)")
         else { return nil }
-        (self.queue, self.id, self.entry) = (queue, id, EntryID(bucket: .tasks, key: key))
+        self.queue = queue
+        self.id = id
+        self.entry = EntryID(bucket: .tasks, key: key)
     }
 
     package init?(_ entry: EntryID) {
@@ -85,7 +87,9 @@ package struct QueuedTaskID: Hashable, Sendable {
             try? Key(String(decoding: $0, as: UTF8.self))
         }
         guard parts.count == 2 else { return nil }
-        (self.queue, self.id, self.entry) = (parts[0], parts[1], entry)
+        self.queue = parts[0]
+        self.id = parts[1]
+        self.entry = entry
     }
 }
 

@@ -15,7 +15,9 @@ package struct QueuedTask: StoredRecord, Hashable, Sendable {
         package var entryToken: Token
 
         package init(slot: UInt16, turn: UInt64, entryToken: Token) {
-            (self.slot, self.turn, self.entryToken) = (slot, turn, entryToken)
+            self.slot = slot
+            self.turn = turn
+            self.entryToken = entryToken
         }
     }
 
@@ -115,7 +117,9 @@ package struct QueuedTask: StoredRecord, Hashable, Sendable {
     {
         guard let assignment, !self.isDeleted else { return nil }
         var next = self
-        (next.phase, next.assignedHost, next.isStaged) = (.waiting, nil, false)
+        next.phase = .waiting
+        next.assignedHost = nil
+        next.isStaged = false
         guard let outcome, outcome.termination != .neverStarted else { return next }
         next.attempts =
             self.attempts.suffix(Self.attemptLimit - 1) + [
@@ -164,8 +168,10 @@ package struct QueuedTask: StoredRecord, Hashable, Sendable {
         var next = self
         // A task that a recovery held keeps its start time.
         if !self.isHeldByRecovery { next.due = min(self.due, now) }
-        (next.phase, next.isHeldByRecovery) = (.waiting, false)
-        (next.failureCount, next.lossCount) = (0, 0)
+        next.phase = .waiting
+        next.isHeldByRecovery = false
+        next.failureCount = 0
+        next.lossCount = 0
         return next
     }
 
@@ -233,9 +239,9 @@ package struct QueuedTask: StoredRecord, Hashable, Sendable {
         if queue.directory == nil, queue.plan[.state].isEmpty {
             spec.directory = self.directory
         }
-        (spec.queue, spec.alertHooks, spec.restart) = (
-            nil, AlertHooks(), RestartPolicy(condition: .never)
-        )
+        spec.queue = nil
+        spec.alertHooks = AlertHooks()
+        spec.restart = RestartPolicy(condition: .never)
         spec.restart.moveAfter = queue.restart.moveAfter
         return spec
     }
@@ -357,7 +363,9 @@ package struct QueuedTask: StoredRecord, Hashable, Sendable {
         case 3: self.phase = .done
         case 4: self.phase = .failed
         case 5: self.phase = .held
-        case 16: (self.phase, self.isHeldByRecovery) = (.held, true)
+        case 16:
+            self.phase = .held
+            self.isHeldByRecovery = true
         default: throw .unknown
         }
         self = try input.read(trailing: fields, into: self)

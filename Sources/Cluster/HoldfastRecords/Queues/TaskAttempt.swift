@@ -107,7 +107,7 @@ extension KeyRecord {
         let isSkipped = task.isCanceled || task.isWithdrawn
         if self.task?.matches(task.id, task.assignment) == true {
             // mutant c22WithdrawalSparesRun: isSkipped
-            guard task.isCanceled || task.isWithdrawn && self.holder == nil,
+            guard task.isCanceled || (task.isWithdrawn && self.holder == nil),
                 self.shouldRun
             else { return .keep(.already) }
             next.job?.isWanted = false
@@ -123,7 +123,8 @@ extension KeyRecord {
         }
         // mutant c11OnlyWhileIdle: true
         guard self.isIdleSlot || !self.isInUse else { return .keep(.declared) }
-        var (task, kept) = (task, task.earlierTurns)
+        var task = task
+        let kept = task.earlierTurns
         // mutant c11OutcomeIsKept: []
         task.earlierTurns = self.finishedTurns.filter {
             $0.assignment.turn > task.recordedThrough || kept.contains($0)
@@ -131,13 +132,16 @@ extension KeyRecord {
         guard task.earlierTurns.count <= TaskAttempt.earlierTurnLimit else {
             return .keep(.declared)
         }
-        (task.tokenFloor, task.skippedThrough) = (max(task.tokenFloor, self.token), 0)
+        task.tokenFloor = max(task.tokenFloor, self.token)
+        task.skippedThrough = 0
         var spec = spec
         spec.task = task
         next.job = JobDefinition(
             spec: spec, generation: task.assignment.turn, isWanted: !isSkipped, isTransient: true,
             visibleRunFloor: self.visibleRunFloor(for: spec, counter: counter))
-        (next.idleReason, next.delay, next.hostFailures) = (.none, .zero, JobFailuresByHost())
+        next.idleReason = .none
+        next.delay = .zero
+        next.hostFailures = JobFailuresByHost()
         return .write(next)
     }
 }

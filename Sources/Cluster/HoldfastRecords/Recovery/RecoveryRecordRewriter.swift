@@ -158,11 +158,13 @@ extension QueuedTask {
     /// The task's state after a recovery, or `nil` if it would not start without an operator
     /// anyway.
     fileprivate var heldForRecovery: QueuedTask? {
-        guard self.phase == .waiting || self.assignment != nil && !self.isDeleted else {
+        guard self.phase == .waiting || (self.assignment != nil && !self.isDeleted) else {
             return nil
         }
         var held = self
-        (held.phase, held.assignedHost, held.isStaged) = (.held, nil, false)
+        held.phase = .held
+        held.assignedHost = nil
+        held.isStaged = false
         held.isHeldByRecovery = true
         return held
     }

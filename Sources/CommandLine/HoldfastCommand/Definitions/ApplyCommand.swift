@@ -72,7 +72,8 @@ struct ApplyCommand: ParsableCommand {
         declaration.sets.overrides = self.yes
         let client = try self.options.connection.client()
         if let failure = try declaration.hazardFailure(asking: client) { throw failure }
-        let (file, jobs) = (declaration.file, declaration.jobs)
+        let file = declaration.file
+        let jobs = declaration.jobs
         try file.checkDependencies(client)
         let options = try self.options.deploymentOptions(autoRevert: self.autoRevert)
         let watcher: DeploymentWatcher

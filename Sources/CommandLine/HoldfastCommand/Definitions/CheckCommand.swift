@@ -129,7 +129,7 @@ struct CheckCommand: ParsableCommand {
                 "note: the lines of \(TerminalSanitizer.sanitize(path)) were not checked, because you may not read it"
             )
         }
-        if !hazards.isEmpty || self.local && !hostProblems.isEmpty
+        if !hazards.isEmpty || (self.local && !hostProblems.isEmpty)
             || report?.missing.isEmpty == false
         {
             throw ExitCode(ExitStatusCode.negative.rawValue)

@@ -261,8 +261,10 @@ final class Drill {
     /// After a move, only a run on the step's host counts.
     private func watch(_ step: inout Step, above token: UInt64) {
         var deadline = ContinuousClock.now + self.timeout
-        var (token, latest) = (token, KeyDocument?.none)
-        var (launchedAfter, detourSince) = (ContinuousClock.now, ContinuousClock.Instant?.none)
+        var token = token
+        var latest = KeyDocument?.none
+        var launchedAfter = ContinuousClock.now
+        var detourSince = ContinuousClock.Instant?.none
         while ContinuousClock.now < deadline, !CommandDeadline.isOverdue {
             let polledAt = ContinuousClock.now
             defer { if step.timeToReadySeconds == nil { usleep(Self.pollMicroseconds) } }
@@ -280,7 +282,8 @@ final class Drill {
                     return step.fail(move.reason ?? "", hint: "see 'holdfast ps'")
                 }
                 // The job is up while it waits for the turn of its pool.
-                (self.downSince, deadline) = (polledAt, polledAt + self.timeout)
+                self.downSince = polledAt
+                deadline = polledAt + self.timeout
             }
             guard isNew, step.action != .move || document.host == step.host else {
                 launchedAfter = polledAt

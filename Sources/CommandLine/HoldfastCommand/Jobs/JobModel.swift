@@ -26,7 +26,8 @@ struct JobModel {
                     : "run the command as the job's user, or as root",
                 exitStatus: document.job == nil ? .badData : .notPermitted)
         }
-        (self.key, self.spec) = (key, try job.storedSpec(of: key))
+        self.key = key
+        self.spec = try job.storedSpec(of: key)
         self.host = document.host ?? document.last?.host
     }
 
@@ -44,8 +45,10 @@ struct JobModel {
         try self.copyAccount(to: &job)
         self.copySettings(to: &job)
         if var container = self.spec.container {
-            (container.command, container.ports) = (command, [])
-            (job.container, job.command) = (container, JobContainer.hostCommand)
+            container.command = command
+            container.ports = []
+            job.container = container
+            job.command = JobContainer.hostCommand
             if options.leftovers == nil { job.leftovers = job.defaultLeftovers }
         }
         var lifted = self.spec.liftedChecks
@@ -59,7 +62,8 @@ struct JobModel {
     private func copyAccount(to job: inout JobSpec) throws(CommandFailure) {
         // A start empties the runtime directory, which the model may be using.
         job.plan.directories = self.spec.plan.directories.filter { $0.kind != .runtime }
-        (job.user, job.group) = (job.user ?? self.spec.user, job.group ?? self.spec.group)
+        job.user = job.user ?? self.spec.user
+        job.group = job.group ?? self.spec.group
         guard
             job.plan.directories.isEmpty
                 || (job.user, job.group) == (self.spec.user, self.spec.group)
@@ -72,7 +76,8 @@ struct JobModel {
     }
 
     private func copySettings(to job: inout JobSpec) {
-        let (model, plan) = (self.spec, self.spec.plan)
+        let model = self.spec
+        let plan = self.spec.plan
         let names = Set(job.environment.map { ByteEqualString($0.name) })
         job.environment += model.environment.filter { !names.contains(ByteEqualString($0.name)) }
         job.environment.sort { ByteEqualString($0.name) < ByteEqualString($1.name) }

@@ -118,7 +118,7 @@ struct RunCommand: ParsableCommand {
         guard !self.command.isEmpty else {
             throw ValidationError("missing command; add one after '--'")
         }
-        guard self.like == nil || self.restart == nil && self.like != self.key else {
+        guard self.like == nil || (self.restart == nil && self.like != self.key) else {
             throw ValidationError(
                 "--like runs once under a name of its own, so it takes no --restart, and not the name of that job"
             )
@@ -128,7 +128,7 @@ struct RunCommand: ParsableCommand {
         }
         guard
             !self.attach
-                || self.restart == nil && !self.waitOptions.noWait && !self.waitOptions.json
+                || (self.restart == nil && !self.waitOptions.noWait && !self.waitOptions.json)
         else {
             throw ValidationError(
                 "--attach cannot be used with --restart, --no-wait or --json")
@@ -177,7 +177,7 @@ struct RunCommand: ParsableCommand {
             // Like any command in a pipeline, this one ends silently when its reader has exited.
             if TerminationSignalRecorder.exitStatus != 128 + SIGPIPE,
                 outcome.wasLost || outcome.exitReason != .exited || outcome.cause != nil
-                    || outcome.failed && outcome.message != nil
+                    || (outcome.failed && outcome.message != nil)
             {
                 let next =
                     willRetry

@@ -66,7 +66,8 @@ enum ImportValidator {
     private static func resolveHazards(
         in file: JobsFile, _ writer: ImportedJobsFormatter, _ jobs: inout [ImportedJob]
     ) {
-        var (specs, owners) = ([(Key, JobSpec)](), [Key: Int]())
+        var specs = [(Key, JobSpec)]()
+        var owners = [Key: Int]()
         for definition in file.jobs {
             guard let index = writer.owners[definition.position.line]?.job else { continue }
             var spec = definition.spec

@@ -105,7 +105,8 @@ final class WatchedRun {
     }
 
     private static func arguments(of call: holdfast_exec, in range: Range<UInt32>) -> [String] {
-        var (call, words) = (call, [String]())
+        var call = call
+        var words = [String]()
         for index in range {
             let address = holdfast_exec_argument(&call, index)
             guard address != 0 else { break }

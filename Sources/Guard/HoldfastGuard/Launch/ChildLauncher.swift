@@ -146,7 +146,8 @@ package final class ChildLauncher {
         before deadline: ClockReading, watching clock: VMPauseAndCloneDetector? = nil
     ) throws(Failure) -> LaunchedChild {
         var plan = self.plan(spec, in: placement, before: deadline)
-        (plan.rlimit_tag, plan.timer_slack) = (rlimitTag, timerSlack)
+        plan.rlimit_tag = rlimitTag
+        plan.timer_slack = timerSlack
         plan.vmclock = clock?.page
         if let seen = clock?.last {
             plan.vmclock_seen = holdfast_vmclock(

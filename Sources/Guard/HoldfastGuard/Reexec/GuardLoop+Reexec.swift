@@ -185,9 +185,8 @@ extension SupervisedProcessTree {
                 .init(reportSocket: $0.reportSocket.rawValue ?? -1, deadline: $0.deadline)
             },
             wasSignaled: self.wasSignaled, channel: self.channel?.socket.rawValue)
-        (saved.cpuMicroseconds, saved.peakMemoryBytes) = (
-            self.cpuMicroseconds, self.peakMemoryBytes
-        )
+        saved.cpuMicroseconds = self.cpuMicroseconds
+        saved.peakMemoryBytes = self.peakMemoryBytes
         return saved
     }
 
@@ -226,9 +225,8 @@ extension SupervisedProcessTree {
             isFreezeRequested: saved.isFreezeRequested)
         self.wasSignaled = saved.wasSignaled
         self.mayHaveTemporaryFiles = true
-        (self.cpuMicroseconds, self.peakMemoryBytes) = (
-            saved.cpuMicroseconds, saved.peakMemoryBytes
-        )
+        self.cpuMicroseconds = saved.cpuMicroseconds
+        self.peakMemoryBytes = saved.peakMemoryBytes
         guard let attachment else {
             if self.hasExited, !saved.hasExited {
                 self.unreportedExit = .signaled(9, dumpedCore: false)

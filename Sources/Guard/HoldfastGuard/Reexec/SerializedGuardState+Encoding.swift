@@ -118,7 +118,7 @@ extension SerializedGuardState {
         guard isStrategyConsistent,
             self.children.allSatisfy({ child in
                 // An attachment may have no cgroup.
-                (child.group != nil) == hasCgroups || child.group == nil && child.mode != nil
+                (child.group != nil) == hasCgroups || (child.group == nil && child.mode != nil)
             })
         else { throw .inconsistent(.containment) }
         let sortedDescriptors = self.descriptors.sorted()

@@ -602,7 +602,7 @@ extension GuardLoop {
             guard let child = self.child(slot) else { continue }
             if child.isKilled { self.killTree(child) }
             if child.isFreezePending { self.setFrozen(child, true) }
-            isAwaiting = isAwaiting || child.awaitsChange && self.requiresPolling(child)
+            isAwaiting = isAwaiting || (child.awaitsChange && self.requiresPolling(child))
         }
         self.isPolling = isAwaiting
     }

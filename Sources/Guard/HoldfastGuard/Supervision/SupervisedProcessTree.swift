@@ -97,7 +97,7 @@ struct SupervisedProcessTree {
     /// Whether the guard waits for the process tree to end or freeze, or must notice if it thaws.
     var awaitsChange: Bool {
         self.isKilled || self.isFreezePending || self.hasExited
-            || self.isFreezeRequested && self.attachment != nil && self.cgroup.group != nil
+            || (self.isFreezeRequested && self.attachment != nil && self.cgroup.group != nil)
     }
 
     /// Whether the child is an attachment without a cgroup, which `AttachedProcessTrees`

@@ -45,7 +45,8 @@ package struct GuardReportDecoder: Equatable, Sendable {
                 try reader.runName(), step: try reader.value(.step),
                 errorNumber: try reader.integer())
         case .exited:
-            let (name, exit) = (try reader.runName(), try reader.runExit())
+            let name = try reader.runName()
+            let exit = try reader.runExit()
             report = .exited(name, try reader.read(trailing: RunExit.trailingFields, into: exit))
         case .revoked: report = .revoked(try reader.runName())
         case .retired: report = .retired(epoch: try reader.integer())
@@ -60,7 +61,8 @@ package struct GuardReportDecoder: Equatable, Sendable {
             for _ in 0..<count { names.append(try reader.runName()) }
             report = .stuck(names)
         case .status:
-            let (name, status) = (try reader.runName(), try ByteCodec.runStatus.read(&reader))
+            let name = try reader.runName()
+            let status = try ByteCodec.runStatus.read(&reader)
             report = .status(
                 name, try reader.read(trailing: RunStatus.trailingFields, into: status))
         case .controlled:

@@ -131,7 +131,7 @@ struct GuardRun: Hashable, Sendable {
     /// or the agent asked to stop the whole run.
     mutating func recordCause(_ cause: RunExit.Cause) {
         let isRunning =
-            self.mainExit == nil || self.waitsForOrphans && self.stopState == .notRequested
+            self.mainExit == nil || (self.waitsForOrphans && self.stopState == .notRequested)
         guard self.cause == .natural, isRunning || cause == .stopped else { return }
         self.cause = cause
     }
@@ -219,9 +219,11 @@ struct GuardRun: Hashable, Sendable {
         // An OOM kill explains any failure that a runner saw. A job that succeeded has handled it,
         // unless the victim was an orphan whose exit status nobody checks (G21).
         let mayHaveFailed = mainExit.status != .exited(code: 0) || self.waitsForOrphans
-        if self.ranOutOfMemory, self.cause.isJobFailure || self.cause == .natural && mayHaveFailed {
+        if self.ranOutOfMemory, self.cause.isJobFailure || (self.cause == .natural && mayHaveFailed)
+        {
             exit.cause = .outOfMemory
-            (exit.details.message, exit.details.lastLine) = (nil, nil)
+            exit.details.message = nil
+            exit.details.lastLine = nil
         } else if self.cause == .natural, self.strayWarning != nil {
             // The job can imitate a status, so the text is not copied.
             exit.details.message = "a process " + Self.strayText

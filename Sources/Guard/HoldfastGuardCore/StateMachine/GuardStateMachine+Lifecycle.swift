@@ -277,7 +277,7 @@ extension GuardStateMachine {
     /// quiescent (G4).
     private mutating func completeFence(at now: ClockReading) -> [GuardEffect] {
         guard let served = self.served else { return [] }
-        guard self.liveCount == 0 || !served.lease.isValid && self.isQuiescent else { return [] }
+        guard self.liveCount == 0 || (!served.lease.isValid && self.isQuiescent) else { return [] }
         let effects = self.disarmKernelTimer()
         guard case .fencing = served.lease else { return effects }
         self.served?.lease = .fenced

@@ -45,7 +45,7 @@ extension GuardStateMachine {
         guard let run = self.run(in: slot) else { return [] }
         var status = reported
         // A run that is being stopped must not receive clients or release the jobs that wait for it.
-        status.isReady = run.isReady || reported.isReady && run.stopState == .notRequested
+        status.isReady = run.isReady || (reported.isReady && run.stopState == .notRequested)
         if status.processID != run.processID, run.runner?.status == nil {
             self.runs[slot]?.runner?.commandStartedAt = now
         }
@@ -124,7 +124,9 @@ extension GuardStateMachine {
         }
         let pending = run.runner?.pending ?? []
         guard pending.count < RunnerState.pendingLimit,
-            !pending.contains(where: { $0.request == request || $0.signal == nil && signal == nil })
+            !pending.contains(where: {
+                $0.request == request || ($0.signal == nil && signal == nil)
+            })
         else { return respond(.refused(.busy)) }
         self.runs[slot]?.runner?.pending.append(.init(request: request, signal: signal))
         return [.runner(slot: slot, .control(request: request, control))]

@@ -17,7 +17,9 @@ struct LaunchSpecBuilderTests {
         access: HostConfiguration.AccessControl = .init()
     ) throws -> Result<LaunchSpec, LaunchPreparationError> {
         let policy = SingleHostCluster.policy {
-            ($0.users, $0.allow, $0.access) = (users, allow, access)
+            $0.users = users
+            $0.allow = allow
+            $0.access = access
         }
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let threads = NIOThreadPool(numberOfThreads: 1)
@@ -126,7 +128,8 @@ struct LaunchSpecBuilderTests {
             LaunchSpec, LaunchPreparationError
         > {
             var job = JobSpec(command: ["/bin/true"], user: "bin")
-            (job.role, job.plan[.runtime]) = (role, ["nscd"])
+            job.role = role
+            job.plan[.runtime] = ["nscd"]
             change(&job)
             return try self.prepare(job, users: .any, access: .init(group: "sys", operators: "ops"))
         }

@@ -29,7 +29,8 @@ struct LogRelayTests {
         init() throws {
             self.remoteLogs = try LogFixture()
             self.localLogs = try LogFixture()
-            (self.a, self.b) = (try HostName("a"), try HostName("b"))
+            self.a = try HostName("a")
+            self.b = try HostName("b")
             let loop = self.remoteLogs.loop
             self.relay = .makeEmptyBox(eventLoop: loop)
             try loop.submit {
@@ -96,7 +97,8 @@ struct LogRelayTests {
 
         /// Follows the log of host `b` as a client of host `a` does, and returns its cancellation.
         func follow(_ output: FollowerOutput) throws -> NIOLoopBound<Cancellation> {
-            let (key, loop) = (try Key("job"), self.remoteLogs.loop)
+            let key = try Key("job")
+            let loop = self.remoteLogs.loop
             return try loop.submit {
                 let follower = LogFollower(
                     key, JobLogReadOptions(), loop: loop, relay: try #require(self.relay.value),
@@ -143,7 +145,8 @@ struct LogRelayTests {
     func flowControl() throws {
         let pair = try RelayPair()
         try pair.remoteLogs.write(Self.text, to: try pair.remoteLogs.startRun())
-        let (slow, fast) = (FollowerOutput(), FollowerOutput())
+        let slow = FollowerOutput()
+        let fast = FollowerOutput()
         let isOver = Mutex(false)
         let handle = try pair.read(follow: true, consumesAll: false, slow) {}
         _ = try pair.read(follow: false, consumesAll: true, fast) { isOver.withLock { $0 = true } }

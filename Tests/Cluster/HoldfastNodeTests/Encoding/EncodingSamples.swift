@@ -146,7 +146,8 @@ enum EncodingSamples {
 
     private static var steps: [KeyRecordChange] {
         var staging = DeploymentStep.MarkParameters()
-        (staging.point, staging.keepsBase) = (RollbackPoint(before: 3), true)
+        staging.point = RollbackPoint(before: 3)
+        staging.keepsBase = true
         var repetition = DeploymentStep.Promotion()
         repetition.repeatsFailure = true
         let actions: [DeploymentStep.Action] = [
@@ -349,12 +350,17 @@ enum EncodingSamples {
         let rows = [RegisterRow(register: register, accepted: accepted)]
         let page = StateTransferPage(rows: rows, last: register, newestWrite: 39, ceiling: 40)
         var poll = ReplicaPoll(attempt: 45)
-        (poll.incarnation, poll.position, poll.cursor) = (46, 47, register)
+        poll.incarnation = 46
+        poll.position = 47
+        poll.cursor = register
         var update = ReplicaUpdate(
             attempt: 45, incarnation: 46, position: 48, mark: completeness, ceiling: 49)
-        (update.rows, update.collected, update.scan) = (rows, [register], page)
+        update.rows = rows
+        update.collected = [register]
+        update.scan = page
         var report = RecoverySurvivorReport(mark: completeness)
-        (report.isVoter, report.isAmnesic) = (true, true)
+        report.isVoter = true
+        report.isAmnesic = true
         return [
             .appoint, .dismiss, .poll(poll), .update(update),
             .survey(RecoverySurvivorReport(mark: nil), wantsResponse: true),

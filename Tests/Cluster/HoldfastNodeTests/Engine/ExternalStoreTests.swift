@@ -40,7 +40,8 @@ struct ExternalStoreTests {
     @Test("A standby takes over with all rows, and only the dead voter's jobs move (V4, V5)")
     func takeover() throws {
         var cluster = try self.cluster(standbys: 1)
-        let (moved, kept) = (try self.startJob(on: a, &cluster), try self.startJob(on: c, &cluster))
+        let moved = try self.startJob(on: a, &cluster)
+        let kept = try self.startJob(on: c, &cluster)
         let run = cluster.liveRun(of: kept, on: c)
         cluster.set("x", to: "1", at: c)
         #expect(self.health(cluster, c)?.standbys == [b])
@@ -95,7 +96,8 @@ struct ExternalStoreTests {
         func writeCounts() -> [UInt64?] {
             names.filter { $0 != names[1] }.map { cluster.hosts[$0]?.disk.commitNumber }
         }
-        let (disks, before) = (writeCounts(), try self.head(cluster))
+        let disks = writeCounts()
+        let before = try self.head(cluster)
         cluster.run(for: .seconds(20))
         #expect(writeCounts() == disks)
         #expect(try (40...211).contains(self.head(cluster).commitNumber - before.commitNumber))
@@ -266,8 +268,10 @@ struct ExternalStoreTests {
     @Test("With commits of a fifth of the lease, everything works and nothing is repeated (V11)")
     func slowStore() throws {
         var cluster = try self.cluster(standbys: 1)
-        let (kept, moved) = (try self.startJob(on: b, &cluster), try self.startJob(on: c, &cluster))
-        let (run, version) = (cluster.liveRun(of: kept, on: b), try self.head(cluster).version)
+        let kept = try self.startJob(on: b, &cluster)
+        let moved = try self.startJob(on: c, &cluster)
+        let run = cluster.liveRun(of: kept, on: b)
+        let version = try self.head(cluster).version
         cluster.commitTime = .milliseconds(1200)
         self.expectLeases(&cluster, for: .seconds(20))
         for host in Self.names {
@@ -307,7 +311,8 @@ struct ExternalStoreTests {
     @Test("A voter whose disk hangs is replaced, and keeps the job that only it can run (D6, V9)")
     func hungVoter() throws {
         var cluster = try self.cluster(standbys: 1)
-        let (free, pinned) = (try self.startJob(on: a, &cluster), key("pinned"))
+        let free = try self.startJob(on: a, &cluster)
+        let pinned = key("pinned")
         var spec = JobSpec(command: ["/bin/job"])
         spec.placement.require = [Label(name: "host", value: a.text)]
         _ = cluster.perform(.change(pinned, .declare(spec)), at: a)
@@ -383,7 +388,8 @@ struct ExternalStoreTests {
             .changeEntry(EntryID(key: key("deleted")), .delete(deletion), within: nil), at: a)
         let large = String(repeating: "x", count: 60_000)
         for number in 0..<150 { cluster.set("k\(number)", to: number < 20 ? large : "1", at: a) }
-        (cluster.store, cluster.isStoreDown) = (snapshot, true)
+        cluster.store = snapshot
+        cluster.isStoreDown = true
         self.expectLeases(&cluster, for: .seconds(5))
         cluster.isStoreDown = false
         self.expectLeases(&cluster, for: .seconds(5))
@@ -462,7 +468,8 @@ struct ExternalStoreTests {
         try cluster.changeMembership(.recover(lost: []), at: a)
         cluster.run(for: .seconds(20))
         cluster.set("x", to: "1", at: a)
-        (cluster.store, cluster.cutFromStore) = (snapshot, [a])
+        cluster.store = snapshot
+        cluster.cutFromStore = [a]
         self.expectLeases(&cluster, for: .seconds(2))
         cluster.cutFromStore = []
         self.expectLeases(&cluster, for: .seconds(8))
@@ -496,7 +503,8 @@ struct ExternalStoreTests {
         var cluster = try self.cluster()
         let snapshot = cluster.store
         cluster.set("x", to: "1", at: a)
-        (cluster.store, cluster.commitTime) = (snapshot, .milliseconds(100))
+        cluster.store = snapshot
+        cluster.commitTime = .milliseconds(100)
         let lastChange = try self.head(cluster).lastChange
         for state in [StoreHead.State.restored, .loading, .incomplete, .loading, .incomplete] {
             let isReached = cluster.run(
@@ -523,7 +531,8 @@ struct ExternalStoreTests {
         cluster.cutFromStore = [a]
         cluster.run(for: .seconds(6))
         cluster.set("x", to: "1", at: b)
-        (cluster.store, cluster.cutFromStore) = (.init(), [])
+        cluster.store = .init()
+        cluster.cutFromStore = []
         self.expectLeases(&cluster, for: .seconds(15))
         cluster.store = snapshot
         self.expectLeases(&cluster, for: .seconds(10))
@@ -553,9 +562,8 @@ struct ExternalStoreTests {
         var cluster = try self.cluster(standbys: 0)
         var marked = try self.head(cluster)
         cluster.set("x", to: "1", at: a)
-        (marked.state, marked.voter) = (
-            .restored, .init(host: name("z"), acceptor: marked.voter.acceptor)
-        )
+        marked.state = .restored
+        marked.voter = .init(host: name("z"), acceptor: marked.voter.acceptor)
         marked.nonce = 0
         _ = try cluster.store.perform(
             .commit(StoreCommit(expected: cluster.store.head, head: marked.bytes)))
@@ -568,7 +576,8 @@ struct ExternalStoreTests {
         var cluster = try self.cluster(standbys: 1)
         let snapshot = cluster.store
         cluster.set("x", to: "1", at: a)
-        (cluster.store, cluster.cutFromStore) = (snapshot, [b])
+        cluster.store = snapshot
+        cluster.cutFromStore = [b]
         self.expectLeases(&cluster, for: .seconds(10))
         #expect(self.health(cluster, c)?.missingStandby == b)
         try cluster.changeMembership(.recover(lost: []), at: a)
@@ -625,7 +634,8 @@ struct ExternalStoreTests {
     @Test("A recovery undoes no deletion, although the fork has had many takeovers (V7)")
     func longFork() throws {
         var cluster = try TestCluster.joined([a, b]) {
-            ($0.storeHosts, $0.tombstoneThreshold) = (Set(Self.names), 0)
+            $0.storeHosts = Set(Self.names)
+            $0.tombstoneThreshold = 0
         }
         let deleted = ["deleted", "second", "third"].map { EntryID(key: key($0)) }
         for entry in deleted { cluster.set(entry.key.text, to: "1", at: a) }
@@ -694,12 +704,14 @@ struct ExternalStoreTests {
     func smallLoss(witness: Witness) throws {
         var cluster = try self.cluster(standbys: 1)
         cluster.set("x", to: "early", at: a)
-        let (replica, version) = (cluster.store, try self.head(cluster).version)
+        let replica = cluster.store
+        let version = try self.head(cluster).version
         let hasVoter = witness == .restartedVoter || witness == .lateVoter
         cluster.cutFromStore = [b]
         cluster.shouldDeliver = { [b] _, to, _ in to != b }
         cluster.set("x", to: "lost", at: hasVoter ? a : c)
-        (cluster.store, cluster.cutFromStore) = (replica, witness == .lateVoter ? [a] : [])
+        cluster.store = replica
+        cluster.cutFromStore = witness == .lateVoter ? [a] : []
         if witness == .restartedWorker { cluster.run(for: .milliseconds(20)) }
         cluster.crashAgent(hasVoter ? c : a)
         for host in witness == .restartedVoter ? [a] : witness == .restartedWorker ? [c] : [] {
@@ -716,7 +728,8 @@ struct ExternalStoreTests {
         var cluster = try self.cluster()
         let job = try self.startJob(on: c, &cluster)
         cluster.run(for: .seconds(3))
-        let (replica, run) = (cluster.store, cluster.liveRun(of: job, on: c))
+        let replica = cluster.store
+        let run = cluster.liveRun(of: job, on: c)
         cluster.run(for: .seconds(3))
         cluster.store = replica
         cluster.run(for: .seconds(10))

@@ -177,7 +177,8 @@ struct JobRoundTripTests {
         _ cluster: inout TestCluster, at host: HostName
     ) throws -> (rows: [RegisterRow], longest: Duration) {
         let configuration = try unwrap(cluster.hosts[host]?.node?.value.configuration)
-        var (writer, reader) = (BackupWriter(), BackupReader())
+        var writer = BackupWriter()
+        var reader = BackupReader()
         var file = writer.encodeHeader(
             BackupFile.Header(
                 cluster: configuration.cluster, name: configuration.name, host: host, release: "1",

@@ -113,7 +113,8 @@ struct SupervisionTests {
         #expect(reasons() == [.missing])
         for code in [1, 0] as [UInt8] {
             cluster.declare(self.db, preferring: self.b) {
-                ($0.command, $0.restart.condition) = (["/bin/migrate\(code)"], .never)
+                $0.command = ["/bin/migrate\(code)"]
+                $0.restart.condition = .never
             }
             #expect(reasons() == [.notFinished] && cluster.runners(of: self.app).isEmpty)
             cluster.exit(self.db, on: self.b, code: code)
@@ -143,7 +144,8 @@ struct SupervisionTests {
         // A tick is missed when the next one is due, or after 30 seconds.
         let anchor = cluster.currentTime.wall
         cluster.declare(self.app, preferring: name(host)) {
-            ($0.dependencies, $0.placement.require) = ([self.db], $0.placement.prefer)
+            $0.dependencies = [self.db]
+            $0.placement.require = $0.placement.prefer
             $0.schedule = JobSchedule(.every(.seconds(seconds), anchor: anchor))
         }
         cluster.run(for: .seconds(2 * seconds))
@@ -161,7 +163,8 @@ struct SupervisionTests {
         let schedule = JobSchedule(.every(.seconds(4), anchor: cluster.currentTime.wall))
         cluster.declare(self.db, preferring: self.b) { $0.schedule = schedule }
         cluster.declare(self.app, preferring: name(host)) {
-            ($0.dependencies, $0.placement.require) = ([self.db], $0.placement.prefer)
+            $0.dependencies = [self.db]
+            $0.placement.require = $0.placement.prefer
             $0.schedule = schedule
         }
         // The last run overlaps the next tick, for which it then stands.
@@ -185,7 +188,8 @@ struct SupervisionTests {
         arguments: ["c", "d"])
     func drainOrder(host: String) throws {
         var cluster = host == "d" ? try TestCluster.withNonVoters() : try TestCluster.serving()
-        let (host, keys) = (name(host), [key("1"), key("2"), key("3")])
+        let host = name(host)
+        let keys = [key("1"), key("2"), key("3")]
         for (index, key) in keys.enumerated() {
             cluster.declare(key, preferring: host, waitsForReadiness: true) {
                 $0.dependencies = keys[..<index].suffix(1)
@@ -227,7 +231,8 @@ struct SupervisionTests {
     @Test("C18: After the first move, a drain leaves at most a quarter of its services unproven")
     func drainPace() throws {
         var cluster = try TestCluster.serving()
-        let (host, keys) = (name("c"), (10..<22).map { key("s\($0)") })
+        let host = name("c")
+        let keys = (10..<22).map { key("s\($0)") }
         for key in keys {
             cluster.declare(key, preferring: host, waitsForReadiness: true)
             cluster.report(key)

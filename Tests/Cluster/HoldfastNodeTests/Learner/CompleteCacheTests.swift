@@ -65,7 +65,7 @@ struct CompleteCacheTests {
         self.declareJobs(&cluster)
         cluster.shouldDeliver = { envelope, from, to in
             if case .syncRequest = envelope.message { return to == self.c }
-            return from != self.c && to != self.c || from == self.e || to == self.e
+            return (from != self.c && to != self.c) || from == self.e || to == self.e
         }
         cluster.run(for: .seconds(3))
         #expect(cluster.perform(.syncAll, at: self.e) == .synced)

@@ -472,8 +472,8 @@ struct MembershipTests {
         // The other survivor joins automatically, and the job runs on one of the two.
         let runs = cluster.run(
             until: { cluster in
-                (cluster.cachedRecord(key("job"), on: self.a)?.token ?? 0) > token + (1 << 40)
-                    && cluster.runners(of: key("job")).contains { $0 == self.a || $0 == self.d }
+                ((cluster.cachedRecord(key("job"), on: self.a)?.token ?? 0) > token + (1 << 40)
+                    && cluster.runners(of: key("job")).contains { $0 == self.a || $0 == self.d })
                     || cluster.runners(of: key("job")) == [self.a]
             }, within: .seconds(30))
         #expect(runs)
@@ -514,7 +514,8 @@ struct MembershipTests {
         var stray = rows[0]
         stray.register.key = "stray"
         var options = RestoreOptions(longestLease: longestLease, takenAt: cluster.currentTime.wall)
-        (options.targetVoterCount, options.replacementDelay) = (5, nil)
+        options.targetVoterCount = 5
+        options.replacementDelay = nil
         // Another request has cleared the rows.
         options.rowCount = rows.count
         _ = cluster.perform(.restore([], options), at: self.d)

@@ -100,7 +100,8 @@ struct ProposalTests {
         cluster.run(for: .milliseconds(20))
         // A ballot is in flight, so a change that is forwarded now must wait for a later one.
         let nonce = Nonce(high: 1, low: 1)
-        let (above, through) = (cluster.baseCounter + 40, cluster.baseCounter + 60)
+        let above = cluster.baseCounter + 40
+        let through = cluster.baseCounter + 60
         cluster.inject(
             .forward(
                 attempt: 5, key, .run(self.spec, request: nonce),
@@ -310,7 +311,8 @@ struct ProposalTests {
     func restartedVoterCatchesUp(delay: Int) throws {
         var cluster = try TestCluster.serving()
         let job = key("often")
-        let (a, c) = (self.a, self.c)
+        let a = self.a
+        let c = self.c
         cluster.latency = { from, to in
             from == c || to == c ? .milliseconds(delay) : .milliseconds(1)
         }
@@ -348,8 +350,9 @@ struct ProposalTests {
     @Test("Requests that were lost without a quorum are retried when the quorum returns")
     func retriesWhenQuorumReturns() throws {
         var cluster = try TestCluster.serving()
-        let (isPartitioned, a) = (SharedFlag(), self.a)
-        cluster.shouldDeliver = { _, from, to in !isPartitioned.isSet || from != a && to != a }
+        let isPartitioned = SharedFlag()
+        let a = self.a
+        cluster.shouldDeliver = { _, from, to in !isPartitioned.isSet || (from != a && to != a) }
         isPartitioned.isSet = true
         cluster.run(for: .milliseconds(900))
         let id = cluster.submit(.change(key("k"), .declare(self.spec)), at: self.a)

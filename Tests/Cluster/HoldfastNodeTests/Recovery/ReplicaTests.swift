@@ -16,7 +16,8 @@ struct ReplicaTests {
     /// updates.
     private func cluster(_ names: [HostName], waiting: [HostName] = []) throws -> TestCluster {
         var cluster = try TestCluster.joined(names, waiting: waiting) {
-            ($0.tombstoneThreshold, $0.stepLimit) = (5, 1)
+            $0.tombstoneThreshold = 5
+            $0.stepLimit = 1
         }
         guard names.count > 2 else { return cluster }
         try cluster.changeMembership(.setVoters(1, [self.a]), at: self.a)

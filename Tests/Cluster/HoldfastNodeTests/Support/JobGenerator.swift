@@ -92,9 +92,13 @@ struct JobGenerator {
         plan.directories = RunPlan.Directory.Kind.allCases.map { .init($0, "a") }
         plan.ulimits = [.init(.nofile, soft: 1024, hard: 4096)]
         plan.limits = .init(memoryBytes: 1 << 30, milliCPUs: 500, pids: 100)
-        (plan.capabilities, plan.protections) = (["net_bind_service"], [.tmp, .home])
-        (spec.plan, spec.summary, spec.reload) = (plan, "a service", .signal(1))
-        (spec.successCodes, spec.restart.moveAfter) = ([0, 3], self.pick([nil, 100]))
+        plan.capabilities = ["net_bind_service"]
+        plan.protections = [.tmp, .home]
+        spec.plan = plan
+        spec.summary = "a service"
+        spec.reload = .signal(1)
+        spec.successCodes = [0, 3]
+        spec.restart.moveAfter = self.pick([nil, 100])
         guard self.oneIn(2) else { return }
         spec.dependencies = (0..<Limits.dependencyCount).map { key("dependency/\(100 + $0)") }
     }
@@ -122,7 +126,8 @@ struct JobGenerator {
         guard !self.count.isMultiple(of: 7) else {
             let template = "version: 1\njobs: {c@: {command: [w], max_instances: 9, port: {}}}"
             let parsed = try? JobsFile.parse(text: template, file: "f").jobs[0].spec
-            (spec.maxInstances, spec.port) = (parsed?.maxInstances, parsed?.port)
+            spec.maxInstances = parsed?.maxInstances
+            spec.port = parsed?.port
             return spec
         }
         if self.oneIn(3) {
@@ -148,7 +153,8 @@ struct JobGenerator {
             var container = JobContainer(image: "localhost/app:1")
             container.command = self.command(bytes, limit: 100)
             container.volumes = [.init(source: "/srv/a", destination: "/a", options: ["ro"])]
-            (spec.container, spec.command) = (container, JobContainer.hostCommand)
+            spec.container = container
+            spec.command = JobContainer.hostCommand
             return spec
         }
         if bytes <= 2000, spec.schedule == nil, self.oneIn(3) {

@@ -421,7 +421,8 @@ final class DeploymentTests {
             -> DeploymentDocument
         {
             var request = ApplyRequest(jobs: [.init(key: key, job: job)])
-            (request.deployment, request.more) = (number, more)
+            request.deployment = number
+            request.more = more
             return try self.server.call(EndpointRequest(.applyJobs, body: request)).deployment
         }
         let first = try send("a", more: true)

@@ -51,9 +51,9 @@ extension EndToEndTests {
             var options = Cluster.Options(size: 3)
             options.leaseSeconds = 2
             try Cluster.runFormed(options) { cluster in
-                let (first, last, apiPort) = (
-                    cluster.hosts[0], cluster.hosts[2], try FreePorts.find(1)[0]
-                )
+                let first = cluster.hosts[0]
+                let last = cluster.hosts[2]
+                let apiPort = try FreePorts.find(1)[0]
                 try cluster.expectCommand(
                     "\(TestPrograms.examples)/certificates/make api IP:127.0.0.1 && "
                         + "chown -R \(TestAccount.agent.name): api && chmod 644 ca.pem")

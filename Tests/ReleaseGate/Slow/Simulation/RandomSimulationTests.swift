@@ -124,7 +124,8 @@ import Testing
         arguments: 1...12 as ClosedRange<UInt64>)
     func largePools(seed: UInt64) {
         var settings = FaultProfile.pools.settings(seed: seed)
-        (settings.keyCount, settings.hasTemplate) = (8 + Int(seed % 6), true)
+        settings.keyCount = 8 + Int(seed % 6)
+        settings.hasTemplate = true
         var simulation = Simulation(settings)
         simulation.runToEnd()
         #expect(simulation.violation == nil)

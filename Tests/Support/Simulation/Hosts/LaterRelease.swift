@@ -23,7 +23,8 @@ struct LaterRelease: Sendable {
     private var originals: [[UInt8]: [UInt8]] = [:]
 
     init(_ settings: SimulationSettings) {
-        (self.settings, self.random) = (settings, SeededRandom(seed: settings.seed ^ 0x1A7E2))
+        self.settings = settings
+        self.random = SeededRandom(seed: settings.seed ^ 0x1A7E2)
     }
 
     // MARK: Definitions
@@ -135,7 +136,7 @@ struct LaterRelease: Sendable {
         let field = isRequired ? Self.required : Self.ignorable
         // Without the controllers' cache, only the node checks values.
         guard let bucket = EntryID(register)?.bucket,
-            bucket == .tasks || bucket.isInternal && self.settings.hasControllers,
+            bucket == .tasks || (bucket.isInternal && self.settings.hasControllers),
             self.random.chance(0.5), var record = try? EntryRecord(bytes: bytes),
             let value = record.value
         else { return bytes + field }

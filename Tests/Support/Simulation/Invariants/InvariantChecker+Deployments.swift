@@ -42,8 +42,11 @@ struct DeploymentCheckerState: Sendable {
     /// Forgets what the recovered cluster may have lost.
     mutating func reset() {
         self.lostNumber = max(self.lostNumber, self.ledger.counter)
-        (self.ledger, self.records, self.latest) = (DeploymentLedger(in: nil), [:], [:])
-        (self.rollbacks, self.hasInterference) = (RollbackCheckerState(), true)
+        self.ledger = DeploymentLedger(in: nil)
+        self.records = [:]
+        self.latest = [:]
+        self.rollbacks = RollbackCheckerState()
+        self.hasInterference = true
     }
 }
 
@@ -76,7 +79,8 @@ extension InvariantChecker {
         }
         for row in ledger.rows
         where row.number > self.deployments.lostNumber && row != before[row.number] {
-            let (old, jobs) = (before[row.number], self.deployments.requests[row.nonce] ?? [])
+            let old = before[row.number]
+            let jobs = self.deployments.requests[row.nonce] ?? []
             if row.isCommitted, self.deployments.committed.insert(row.number).inserted {
                 self.checkCommit(of: row, jobs)
                 self.checkRollbacks(atCommitOf: row, jobs)

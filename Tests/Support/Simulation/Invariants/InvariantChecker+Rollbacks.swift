@@ -98,7 +98,8 @@ extension InvariantChecker {
             all.merge(aims) { $1 }
             if isChosen {
                 self.rollbacks.acceptable[group, default: []].formUnion(aims.values)
-                (self.rollbacks.worked[group], self.rollbacks.undone[group]) = (nil, nil)
+                self.rollbacks.worked[group] = nil
+                self.rollbacks.undone[group] = nil
             }
             guard self.knowsAllChanges else { continue }
             if Set(aims.values).count > 1, aims != self.versions(of: group),

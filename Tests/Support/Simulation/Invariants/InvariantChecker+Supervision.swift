@@ -86,7 +86,7 @@ extension InvariantChecker {
             record.job?.spec.kind.isAwaitedUntilReady == false
             ? succeeded != nil : record.idleReason == .finished && succeeded.map(isCurrent) == true
         let isReady = record.holder.map { $0.isReady && !$0.isStopping } == true
-        if isReady && isCurrent(record.token) || hasSucceeded {
+        if (isReady && isCurrent(record.token)) || hasSucceeded {
             self.supervision.metKeys.insert(key)
         } else if self.supervision.metKeys.remove(key) != nil {
             self.supervision.metUntil[key] = self.now

@@ -64,7 +64,8 @@ extension Simulation {
         self.sets.hasFeed = feed != nil
         for key in SetWorkload.keys {
             guard let job = self.chosen(key)?.job else { continue }
-            let (owner, set) = (key == SetWorkload.feed ? "blog" : "shop", job.revision?.set ?? "")
+            let owner = key == SetWorkload.feed ? "blog" : "shop"
+            let set = job.revision?.set ?? ""
             if job.spec.command[0] != owner || !set.hasPrefix(owner) {
                 self.checker.fail(
                     .setsAreSeparate, "\(key) has \(job.spec.command) and the set '\(set)'")

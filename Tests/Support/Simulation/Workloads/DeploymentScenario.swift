@@ -22,8 +22,10 @@ package struct DeploymentScenario {
 
     package init(seed: UInt64) {
         var settings = SimulationSettings.faultFree(seed: seed)
-        (settings.hasDeployments, settings.isCalm) = (true, true)
-        (settings.tombstoneThreshold, settings.tombstoneGCInterval) = (1, .seconds(2))
+        settings.hasDeployments = true
+        settings.isCalm = true
+        settings.tombstoneThreshold = 1
+        settings.tombstoneGCInterval = .seconds(2)
         self.simulation = Simulation(settings)
         self.simulation.checker.deployments.hasInterference = false
         self.options.minimumHealthyTime =
@@ -43,7 +45,8 @@ package struct DeploymentScenario {
             let isMigration = key == Self.migration
             spec.restart = RestartPolicy(
                 condition: isMigration ? .never : .always, delay: .milliseconds(200))
-            (spec.restart.moveAfter, spec.stop.grace) = (nil, .seconds(1))
+            spec.restart.moveAfter = nil
+            spec.stop.grace = .seconds(1)
             spec.environment =
                 SimulatedJobBehavior(exitCode: !isGood ? 1 : isMigration ? 0 : nil).environment
             if key.template != nil { spec.dependencies = [Self.migration] }
@@ -85,7 +88,8 @@ package struct DeploymentScenario {
 
     private mutating func sendUndo(_ jobs: [DeploymentRequest.Job]) {
         let options = self.options
-        (self.options.kind, self.options.revertsOnFailure) = (.undo, false)
+        self.options.kind = .undo
+        self.options.revertsOnFailure = false
         self.send(jobs)
         self.options = options
     }
@@ -159,7 +163,8 @@ package struct DeploymentScenario {
         sets: JobSets? = nil
     ) {
         var request = DeploymentRequest(self.options, jobs, nonce: self.simulation.random.next())
-        (request.isLast, request.continues) = (isLast, continues ? self.opened.number : nil)
+        request.isLast = isLast
+        request.continues = continues ? self.opened.number : nil
         request.sets = sets
         self.simulation.checker.deployments.requests[request.nonce] =
             (continues ? self.opened.jobs : []) + jobs

@@ -16,7 +16,8 @@ struct SetWorkload: Sendable {
     static let workers = ["w1", "w2", "w3"].map(Self.key)
     /// The first and the last have the same work.
     static let migrations = ["m1", "m2", "n1"].map(Self.key)
-    static let (front, feed) = (Self.key("front"), Self.key("feed"))
+    static let front = Self.key("front")
+    static let feed = Self.key("feed")
     static let keys = Self.workers + Self.migrations + [Self.front, Self.feed]
     static let blog = "blog:jobs.yaml"
 
@@ -60,9 +61,8 @@ extension Simulation {
     }
 
     private mutating func actOnSets() {
-        let (host, worker) = (
-            self.random.below(self.hosts.count), self.random.pick(SetWorkload.workers)
-        )
+        let host = self.random.below(self.hosts.count)
+        let worker = self.random.pick(SetWorkload.workers)
         switch self.random.below(20) {
         case 0..<9: self.apply(self.drawRelease(isGood: self.random.chance(0.7)))
         case 9..<12: if let last = self.sets.last { self.apply(last) }
@@ -82,7 +82,8 @@ extension Simulation {
         var spec = JobSpec(command: command)
         spec.restart = RestartPolicy(
             condition: exitCode == 0 ? .never : .always, delay: .milliseconds(200))
-        (spec.restart.moveAfter, spec.stop.grace) = (nil, .seconds(self.random.pick([1, 1, 2])))
+        spec.restart.moveAfter = nil
+        spec.stop.grace = .seconds(self.random.pick([1, 1, 2]))
         spec.environment = SimulatedJobBehavior(exitCode: exitCode).environment
         return spec
     }
@@ -121,7 +122,8 @@ extension Simulation {
     }
 
     private mutating func apply(_ release: SetWorkload.Release, isPlain: Bool = false) {
-        var (release, options) = (release, self.options(.apply))
+        var release = release
+        var options = self.options(.apply)
         options.revertsOnFailure = !isPlain && self.random.chance(0.4)
         options.timeout = !isPlain && self.random.chance(0.15) ? .milliseconds(500) : nil
         var sets = JobSets([release.directory], declaring: release.jobs.keys)
@@ -146,10 +148,12 @@ extension Simulation {
         var request = DeploymentRequest(
             options, Array(jobs[(split ?? 0)...]), nonce: self.random.next())
         request.sets = sets
-        (self.sets.last, self.sets.releases[request.nonce]) = (release, release)
+        self.sets.last = release
+        self.sets.releases[request.nonce] = release
         if let split {
             var first = DeploymentRequest(options, Array(jobs[..<split]), nonce: self.random.next())
-            (first.isLast, first.sets) = (false, sets)
+            first.isLast = false
+            first.sets = sets
             // Some clients are killed before their second batch, and block the others for a minute.
             if self.settings.seed % 8 != 5 || self.now < .zero + .seconds(15)
                 || self.random.chance(0.5)

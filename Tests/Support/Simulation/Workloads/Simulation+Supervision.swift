@@ -6,10 +6,10 @@ import HoldfastRecords
 /// cannot run on some hosts.
 extension Simulation {
     mutating func sendSupervisionRequest() {
-        let (host, index) = (
-            self.random.below(self.hosts.count), self.random.below(self.keys.count)
-        )
-        let (key, other) = (self.keys[index], self.random.pick(self.names))
+        let host = self.random.below(self.hosts.count)
+        let index = self.random.below(self.keys.count)
+        let key = self.keys[index]
+        let other = self.random.pick(self.names)
         let request: NodeRequest
         switch self.chosen(key)?.job == nil ? 0 : self.random.below(20) {
         case 0..<4: request = .change(key, .declare(self.drawSupervisedSpec(index)))
@@ -90,7 +90,8 @@ extension Simulation {
                     self.random.chance(0.5)
                     ? HealthCheck(probe: .command(["probe"]))
                     : HealthCheck(watchdog: SimulatedRunner.watchdog)
-                (health.interval, health.timeout) = (.milliseconds(400), .milliseconds(400))
+                health.interval = .milliseconds(400)
+                health.timeout = .milliseconds(400)
                 health.retries = self.random.pick([1, 2])
                 plan.health = health
                 defects += [.hangs, .hangs]
