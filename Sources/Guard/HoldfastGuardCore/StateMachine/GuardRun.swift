@@ -212,7 +212,7 @@ struct GuardRun: Hashable, Sendable {
         var exit = RunExit(
             status: mainExit.status, cause: self.cause, duration: mainExit.duration,
             details: self.details)
-        // mutant g32FailureOutlastsExit: ()
+        // mutant g32FailureOutlastsExit: nil
         exit.failure = self.failure
         // Orphans that the run waited for exited on their own, so they are not counted.
         if self.stopState == .notRequested { exit.details.orphanCount = 0 }
