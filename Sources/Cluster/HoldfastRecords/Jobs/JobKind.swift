@@ -1,4 +1,4 @@
-/// What a job is.
+/// The kind of a job.
 ///
 /// Each decision names every kind, so that the compiler lists those that a new kind needs.
 package enum JobKind: Hashable, Sendable {
