@@ -267,7 +267,7 @@ let package = Package(
         // Runner: holdfast-run, which prepares and probes one job.
         // The runner is linked statically, so it starts fast and needs little memory for each job.
         program(
-            "Runner/holdfast-run", ["HoldfastContainer", "HoldfastRun"],
+            "Runner/holdfast-run", ["HoldfastContainer", "HoldfastRun", "HoldfastRunCore"],
             releaseLinkerFlags: staticLinking),
         module(
             "Runner/HoldfastRun",

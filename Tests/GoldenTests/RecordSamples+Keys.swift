@@ -1,4 +1,5 @@
 import HoldfastCore
+import Testing
 
 @testable import HoldfastRecords
 
@@ -35,6 +36,25 @@ extension RecordSamples {
                 $0.token = 5
                 $0.holder = self.holder(.running(processID: 4321))
                 $0.holder?.failure = "refused"
+            },
+            self.keyRecord("succeeded-with-state") {
+                var spec = JobSpec(
+                    command: ["/bin/migrate"], restart: RestartPolicy(condition: .never))
+                spec.placement.require = [Label(name: "host", value: "h1")]
+                spec.plan[.state] = ["shop"]
+                $0.job = JobDefinition(
+                    spec: spec, generation: 1, isWanted: true, isTransient: false,
+                    visibleRunFloor: 0)
+                $0.token = 5
+                $0.holder = self.holder(.running(processID: 4321))
+                $0.noteUsedState()
+                $0.holder = nil
+                $0.idleReason = .finished
+                $0.lastOutcome = self.runOutcome(.exited(code: 0))
+                $0.totals = RunTotals(lastSuccessAt: self.time(9))
+                $0.totals?.definitionRuns.hasSucceeded = true
+                $0.noteSucceededWork()
+                #expect($0.usedState != nil && $0.succeededWork != nil)
             },
             self.keyRecord("ended-with-details") {
                 var details = RunDetails(orphanCount: 2, message: "timed out", lastLine: "busy")
@@ -162,6 +182,11 @@ extension RecordSamples {
                 $0.alertHooks = AlertHooks(
                     onFailure: ["/bin/page"], onRecovery: ["/bin/clear"],
                     expectedEvery: .seconds(3600))
+            },
+            self.job("type-service") { $0.type = .service },
+            self.job("type-once") {
+                $0.type = .once
+                $0.restart.condition = .onFailure
             },
             self.job("with-none") { $0.placement.companion = .nobody },
             self.job("with-job") { $0.placement.companion = .job(dump) },

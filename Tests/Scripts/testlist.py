@@ -17,6 +17,7 @@ CLUSTER_PROGRAMS = ["HoldfastPrograms", "holdfast-recorder"]
 STARTED_PROGRAMS = {
     "GoldenTests": ["HoldfastPrograms"],
     "HoldfastCommandTests": ["HoldfastPrograms"],
+    "HoldfastDaemonTests": ["holdfast-run"],
     "HoldfastGuardTests": ["holdfast-guard", "holdfast-run", "holdfastd", "holdfast-recorder"],
     "GuardGateTests": ["holdfast-guard", "holdfast-run", "holdfastd"],
     "SmokeTests": CLUSTER_PROGRAMS,

@@ -33,7 +33,7 @@ struct UserInputTests {
                 echo 'PATH=/opt/bin:$PATH' >env
                 echo "{version: 1, jobs: {c: {command: [env], env_file: $PWD/env, schedule: {every: 300d}}}}" |
                     holdfast apply -
-                """, prints: "takes from itself")
+                """, status: 65, prints: "takes from itself")
             let failing = "echo '{version: 1, jobs: {d: {command: [\"false\"], restart: never}}}'"
             try cluster.expectCommand(
                 "\(failing) | holdfast apply -; \(failing) | holdfast apply -", status: 1,

@@ -1,4 +1,5 @@
 version: 1
+set: alerts
 defaults:
   # Email. Every host needs a working `mail` command.
   on_failure: 'mail -s "$HOLDFAST_ALERT_SUBJECT" ops@example.org'

@@ -1,4 +1,5 @@
 version: 1
+set: celery
 defaults:
   user: shop                                # Other jobs of the default account could read the password.
   env_file: /etc/shop/env                   # Sets REDIS_PASSWORD, which Holdfast never stores.

@@ -1,4 +1,5 @@
 version: 1
+set: container
 jobs:
   hello:
     description: A web server in a rootless container

@@ -1,4 +1,5 @@
 version: 1
+set: cron-worker
 jobs:
   # Runs every 10 seconds on one host of the cluster.
   heartbeat:

@@ -1,4 +1,5 @@
 version: 1
+set: customers
 jobs:
   customer@:
     command: [/opt/shop/worker]

@@ -1,4 +1,5 @@
 version: 1
+set: floating-ip
 jobs:
   web:
     description: A web server with a floating IP address

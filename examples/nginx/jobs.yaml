@@ -1,4 +1,5 @@
 version: 1
+set: nginx
 jobs:
   web:
     description: nginx on port 80

@@ -1,4 +1,5 @@
 version: 1
+set: postgresql
 jobs:
   db:
     description: PostgreSQL on shared storage

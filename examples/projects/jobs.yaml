@@ -1,4 +1,5 @@
 version: 1
+set: projects
 jobs:
   project@:
     command: [/opt/projects/serve]

@@ -1,5 +1,6 @@
 # Example services. They need only a shell, and no privileges.
 version: 1
+set: quickstart
 
 defaults:
   restart: {policy: always, delay: 200ms, max_delay: 5s}

@@ -29,6 +29,8 @@ package struct JobsFile: Sendable {
     package var warnings: [Diagnostic]
     /// The file of each template that has the field `instances`.
     package var countedTemplates: [Key: String] = [:]
+    /// The value of `set` in each file that has one.
+    package var sets: [String: String] = [:]
 
     /// Finds scheduled jobs whose next tick is due before a typical run would finish.
     ///
@@ -69,12 +71,27 @@ package struct JobsFile: Sendable {
         parser.parse(bytes, &diagnostics)
         let result = Self(
             file: file, jobs: parser.jobs, warnings: parser.warnings,
-            countedTemplates: parser.countedTemplates)
+            countedTemplates: parser.countedTemplates, sets: parser.set.map { [file: $0] } ?? [:])
         result.report(result.dependencyGraph.problems, to: &diagnostics)
         let errors = diagnostics.sortedErrors()
         guard errors.isEmpty else {
             throw InvalidConfigFileError(file: file, errors: errors, exitStatus: .badData)
         }
         return result
+    }
+}
+
+extension JobsFile.Definition {
+    /// Returns the position of a field, or that of the job if the file does not set the field.
+    package func sourcePosition(of field: JobField) -> SourcePosition {
+        self.fieldPositions[field] ?? (field == .command ? self.fieldPositions[.shell] : nil)
+            ?? self.position
+    }
+
+    /// Returns a message at the position of a field.
+    package func diagnostic(_ message: String, at field: JobField) -> Diagnostic {
+        let position = self.sourcePosition(of: field)
+        return Diagnostic(
+            file: self.file, line: position.line, column: position.column, message: message)
     }
 }

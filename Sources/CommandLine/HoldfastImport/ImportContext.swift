@@ -227,7 +227,20 @@ final class ImportContext {
         return key
     }
 
-    func finish() -> JobImporter.Conversion {
+    /// Returns a name for the set that no import of another source or on another machine gets.
+    private func setName(from source: String?) -> String? {
+        // The crontabs of two users can both come from standard input.
+        let firstJob = self.jobs.first.map {
+            (($0.fields["user"]?.value.texts ?? []) + [$0.key]).joined(separator: "/")
+        }
+        guard let name = source.map({ self.host.absolute($0) }) ?? firstJob else { return nil }
+        let words = "\(self.host.hostName.prefix { $0 != "." })/\(name)".unicodeScalars
+            .split { $0 == "/" || $0 == ":" || $0.value <= 0x20 || $0.value == 0x7F }
+        return String(words.map { String($0) }.joined(separator: "-").unicodeScalars.prefix(200))
+    }
+
+    /// Returns the jobs file, given the path of the first input if that has one.
+    func finish(source: String?) -> JobImporter.Conversion {
         ImportedDependency.resolve(in: &self.jobs)
         var jobs = self.jobs
         SharedMachineCheck.apply(to: &jobs, self)
@@ -240,7 +253,9 @@ final class ImportContext {
         let comments = self.comments + self.jobs.flatMap(\.comments)
         let warningCount = comments.count(where: \.isWarning)
         return JobImporter.Conversion(
-            text: ImportedJobsFormatter(self.jobs, header: self.comments).text,
+            text: ImportedJobsFormatter(
+                self.jobs, set: self.setName(from: source), header: self.comments
+            ).text,
             jobCount: self.jobs.filter { !$0.isDisabled }.reduce(0) {
                 $0 + max(1, $1.instances.count)
             },

@@ -79,7 +79,7 @@ package struct JobImporter: Sendable {
         for case (let file, let reason?) in zip(files, reasons) {
             context.commentingOut(file, because: reason) { self.convert([file], context) }
         }
-        return context.finish()
+        return context.finish(source: inputs.first?.path)
     }
 
     private func convert(_ files: [InputText], _ context: ImportContext) {

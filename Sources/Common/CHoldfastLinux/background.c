@@ -14,7 +14,8 @@
 #define SYS_close_range 436
 #endif
 
-int holdfast_start_command(char *const *arguments, unsigned seconds, int *output) {
+int holdfast_start_command(
+    char *const *arguments, unsigned seconds, int input, bool is_runner, int *output) {
     int memfd = memfd_create("holdfast-helper", MFD_CLOEXEC);
     if (memfd < 0) return -errno;
     /* vfork(2) and posix_spawn(3) would block until the program file has been loaded. */
@@ -26,9 +27,9 @@ int holdfast_start_command(char *const *arguments, unsigned seconds, int *output
         signal(SIGALRM, SIG_DFL);
         sigprocmask(SIG_SETMASK, &none, NULL);
         alarm(seconds);
-        if (dup2(memfd, STDOUT_FILENO) >= 0) {
+        if (dup2(memfd, STDOUT_FILENO) >= 0 && (input < 0 || dup2(input, STDIN_FILENO) >= 0)) {
             syscall(SYS_close_range, 3, ~0U, 0);
-            execv(arguments[0], arguments);
+            if (!is_runner || holdfast_check_runner(arguments[0]) == 0) execv(arguments[0], arguments);
         }
         _exit(127);
     }

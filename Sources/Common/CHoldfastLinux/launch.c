@@ -502,20 +502,24 @@ static int prepare_job(struct holdfast_launch *plan, char *program) {
     return status != 0 ? status : check_root_control(plan);
 }
 
-/* Checks the runner, which gets the guard's privileges. Returns 0, or the child's exit status. */
-static int prepare_runner(struct holdfast_launch *plan) {
+int holdfast_check_runner(const char *path) {
     struct stat runner = {0}, guard = {0};
-    begin_step(plan, HOLDFAST_STEP_RUNNER, -ETIMEDOUT);
-    long result = call(SYS_newfstatat, AT_FDCWD, (long)plan->runner, (long)&runner, 0, 0);
-    if (result == 0) result = call(SYS_chdir, (long)"/", 0, 0, 0, 0);
-    if (result < 0) return fail(plan, HOLDFAST_STEP_RUNNER, result);
+    long result = call(SYS_newfstatat, AT_FDCWD, (long)path, (long)&runner, 0, 0);
+    if (result < 0) return (int)result;
     call(SYS_newfstatat, AT_FDCWD, (long)"/proc/self/exe", (long)&guard, 0, 0);
     bool is_owned = runner.st_uid == 0 || runner.st_uid == guard.st_uid
         || runner.st_uid == call(SYS_geteuid, 0, 0, 0, 0, 0);
     mode_t tolerated = guard.st_mode & (runner.st_gid == guard.st_gid ? 022 : 002);
-    if (!is_owned || (runner.st_mode & 022 & ~tolerated) != 0) {
-        return fail(plan, HOLDFAST_STEP_RUNNER_OWNER, -EPERM);
-    }
+    return is_owned && (runner.st_mode & 022 & ~tolerated) == 0 ? 0 : -EPERM;
+}
+
+/* Checks the runner, which gets the guard's privileges. Returns 0, or the child's exit status. */
+static int prepare_runner(struct holdfast_launch *plan) {
+    begin_step(plan, HOLDFAST_STEP_RUNNER, -ETIMEDOUT);
+    long result = holdfast_check_runner(plan->runner);
+    if (result == -EPERM) return fail(plan, HOLDFAST_STEP_RUNNER_OWNER, result);
+    if (result == 0) result = call(SYS_chdir, (long)"/", 0, 0, 0, 0);
+    if (result < 0) return fail(plan, HOLDFAST_STEP_RUNNER, result);
     /* The attributes must not get values that the job's user could not set. */
     if (plan->user != 0) result = set_capability(CAP_SYS_NICE, false);
     return result < 0 ? fail(plan, HOLDFAST_STEP_LIMITS, result) : 0;
@@ -651,9 +655,18 @@ int holdfast_launch_enter_directory(struct holdfast_launch *plan) {
     return enter_directory(plan) == 0 ? 0 : -plan->error;
 }
 
+/* Applies the program rules, and resolves the program if there are any. */
+static bool is_permitted(struct holdfast_launch *plan, char *program) {
+    return (!has_rules(plan) || check_program(plan, program) == 0) && check_root_control(plan) == 0;
+}
+
+int holdfast_launch_check_program(struct holdfast_launch *plan) {
+    char program[PATH_MAX];
+    return is_permitted(plan, program) ? 0 : -plan->error;
+}
+
 int holdfast_launch_execute(struct holdfast_launch *plan) {
     char program[PATH_MAX];
-    int status = has_rules(plan) ? check_program(plan, program) : 0;
-    if (status == 0 && check_root_control(plan) == 0) execute(plan, program);
+    if (is_permitted(plan, program)) execute(plan, program);
     return -plan->error;
 }

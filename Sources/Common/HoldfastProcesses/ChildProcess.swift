@@ -3,7 +3,6 @@ import Glibc
 import HoldfastLinux
 import HoldfastSystem
 import Subprocess
-import Synchronization
 package import SystemPackage
 
 /// A child process that swift-subprocess starts and reaps, with a blocking interface.
@@ -143,26 +142,6 @@ package final class ChildProcess: Sendable {
             !(0x30...0x39).contains($0[0]) && $0.contains(UInt8(ascii: "="))
         }
         return isAccepted ? .custom(entries) : .inherit
-    }
-}
-
-/// A value that one thread provides and other threads wait for.
-private final class Promise<Value: Sendable>: Sendable {
-    private let value = Mutex<Value?>(nil)
-    private let isFulfilled = DispatchSemaphore(value: 0)
-
-    /// Provides the value, unless it was already provided.
-    func fulfill(_ value: Value) {
-        self.value.withLock { if $0 == nil { $0 = value } }
-        self.isFulfilled.signal()
-    }
-
-    func wait() -> Value {
-        while true {
-            if let value = self.value.withLock({ $0 }) { return value }
-            self.isFulfilled.wait()
-            self.isFulfilled.signal()
-        }
     }
 }
 

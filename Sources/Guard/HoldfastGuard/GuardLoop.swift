@@ -23,6 +23,7 @@ final class GuardLoop {
         case receiver = 9
         case addresses = 10
         case execHelper = 11
+        case rehearsal = 12
         case launch = 32
         /// A helper process.
         ///
@@ -58,6 +59,7 @@ final class GuardLoop {
     var sentinelFailedAt: ClockReading?
     /// The processes that judge the programs of runs (G32).
     var execHelpers: [ExecHelper] = []
+    var rehearsals: [RehearsingRunner] = []
     let launcher: ChildLauncher
     let poller: Poller
     let setup: GuardProcessSettings
@@ -213,6 +215,7 @@ final class GuardLoop {
         {
             receiver.killAndReap()
         }
+        self.cancelRehearsals()
         self.stopAddressKeeper()
         self.stopExecHelpers()
         self.awaitHelpers()
@@ -328,6 +331,7 @@ final class GuardLoop {
         case .runner: self.handleRunnerEvent(slot, generation)
         case .sentinel: self.replaceSentinel()
         case .execHelper: self.consultExecHelpers()
+        case .rehearsal: self.finishRehearsal()
         case .addresses: self.handleAddressReport()
         case .launch: self.handleLaunchEvent(slot, generation)
         case .helper: self.finishPreparation(of: Int32(truncatingIfNeeded: slot))
@@ -446,6 +450,7 @@ final class GuardLoop {
         self.connection = nil
         self.preparations.dropRequests()
         self.policies?.reset()
+        self.cancelRehearsals()
         self.poller.remove(connection.receiver.socket.fileDescriptor)
         self.poller.remove(connection.socket?.fileDescriptor ?? -1)
         connection.close()
@@ -488,6 +493,7 @@ final class GuardLoop {
         var report = report
         if case .hello(var hello) = report {
             hello.requiresConsent = self.policies != nil
+            hello.rehearses = true
             hello.isRootWithoutCgroups =
                 CurrentProcess.userID == 0 && self.strategy.containment != .cgroup
                 && self.setup.options.containment == nil

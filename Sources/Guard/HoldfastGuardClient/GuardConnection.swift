@@ -49,6 +49,7 @@ package final class GuardConnection: Sendable {
     /// The highest launch field that the guard can decode, as reported in its hello.
     private let highestLaunchField = Atomic(UInt8.max)
     private let isConsentRequired = Atomic(true)
+    private let isRehearsalOffered = Atomic(false)
     private let reader = Mutex(Reader())
     private let guardProcess: PidFD
     private let path: String
@@ -156,6 +157,9 @@ package final class GuardConnection: Sendable {
     /// Whether the guard checks the client's connection that accompanies `attach` (G18).
     package var requiresConsent: Bool { self.isConsentRequired.load(ordering: .acquiring) }
 
+    /// Whether the guard has said in its hello that it knows `rehearse`.
+    package var rehearses: Bool { self.isRehearsalOffered.load(ordering: .acquiring) }
+
     private func enqueue(
         _ frame: [UInt8], _ attached: OwnedDescriptor? = nil, on queue: inout Queue
     ) -> GuardSendError? {
@@ -219,6 +223,7 @@ package final class GuardConnection: Sendable {
         if case .hello(let hello) = report {
             self.highestLaunchField.store(hello.highestLaunchField, ordering: .releasing)
             self.isConsentRequired.store(hello.requiresConsent, ordering: .releasing)
+            self.isRehearsalOffered.store(hello.rehearses, ordering: .releasing)
         }
         return report
     }

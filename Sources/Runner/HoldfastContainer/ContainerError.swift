@@ -6,6 +6,13 @@ struct ContainerError: Error {
     var message: String
     /// Whether the job's command may have started, so that this is no mere launch failure.
     var mayHaveRun = false
+    /// Whether a program or a volume does not exist, whatever the job's user is.
+    var isMissing = false
+
+    init(missing message: String) {
+        self.message = message
+        self.isMissing = true
+    }
 
     init(_ message: String, mayHaveRun: Bool = false) {
         self.message = message

@@ -9,6 +9,13 @@ enum ContainerPrerequisites {
                 "containers need a guard that keeps jobs in cgroups; see 'holdfast status --verbose'"
             )
         }
+        try Self.checkHost(options) { _ in false }
+    }
+
+    /// Makes the checks that do not need the run's cgroup.
+    static func checkHost(
+        _ options: ContainerOptions, skippingVolumes skipsVolume: (String) -> Bool
+    ) throws(ContainerError) {
         for program in ["podman", "crun"] + (options.hasPrivateNetwork ? ["slirp4netns"] : []) {
             try Self.require(program, from: program)
         }
@@ -16,8 +23,8 @@ enum ContainerPrerequisites {
         for option in options.podmanOptions where option.hasPrefix("--volume=") {
             let source = String(option.dropFirst("--volume=".count).prefix { $0 != ":" })
             // Root in the container may reach a directory that the job's user cannot.
-            guard access(source, F_OK) == 0 || errno != ENOENT else {
-                throw ContainerError("the volume \(source) does not exist on this host")
+            guard skipsVolume(source) || access(source, F_OK) == 0 || errno != ENOENT else {
+                throw ContainerError(missing: "the volume \(source) does not exist")
             }
         }
     }
@@ -37,7 +44,8 @@ enum ContainerPrerequisites {
 
     private static func require(_ program: String, from package: String) throws(ContainerError) {
         guard Processes.find(program) == nil else { return }
-        throw ContainerError("\(program) is not installed; install the package '\(package)'")
+        throw ContainerError(
+            missing: "\(program) is not installed; install the package '\(package)'")
     }
 
     private static func checkRootless(_ options: ContainerOptions) throws(ContainerError) {

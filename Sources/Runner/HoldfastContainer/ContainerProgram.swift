@@ -23,6 +23,21 @@ package struct ContainerProgram {
         exit(Self.run(Array(CommandLine.arguments.dropFirst(2))))
     }
 
+    /// Returns what this host lacks for the container that `arguments` describe, without starting Podman (G34).
+    package static func rehearse(
+        _ arguments: [String], skippingVolumes skipsVolume: (String) -> Bool
+    )
+        -> (message: String, isMissing: Bool)?
+    {
+        do throws(ContainerError) {
+            try ContainerPrerequisites.checkHost(
+                try ContainerOptions(arguments), skippingVolumes: skipsVolume)
+            return nil
+        } catch {
+            return (error.message, error.isMissing)
+        }
+    }
+
     /// Runs the container that `arguments` describe, and returns the exit status.
     private static func run(_ arguments: [String]) -> Int32 {
         var signals = sigset_t()

@@ -48,7 +48,7 @@ package enum RunnerProgram {
         return (spec, plan)
     }
 
-    private static func hasArgument(_ text: String, at index: Int) -> Bool {
+    static func hasArgument(_ text: String, at index: Int) -> Bool {
         guard index < CommandLine.argc, let argument = CommandLine.unsafeArgv[index] else {
             return false
         }

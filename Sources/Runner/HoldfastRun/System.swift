@@ -17,7 +17,9 @@ enum System {
         -> Int32
     {
         guard result < 0 else { return result }
-        throw RunStepFailure("cannot \(action()): \(Self.text(-result))")
+        throw RunStepFailure(
+            "cannot \(action()): \(Self.text(-result))",
+            obstacle: LaunchObstacle(errorNumber: -result))
     }
 
     /// Returns the result of a function that fails with -1 and `errno`, or throws "cannot `action`".
@@ -88,6 +90,17 @@ enum System {
             if let number = Int32(String(cString: name)) { numbers.append(number) }
         }
         return numbers
+    }
+}
+
+extension LaunchObstacle {
+    init(errorNumber: Int32) {
+        self =
+            switch errorNumber {
+            case ENOENT: .missing
+            case EACCES, EPERM: .denied
+            default: .invalid
+            }
     }
 }
 

@@ -12,11 +12,13 @@ package struct RunStepFailure: Error, Hashable, Sendable {
     /// The exit status of the command that failed, if there was one.
     package var status: RunExit.Status?
     package var cause: LaunchFailureCause?
+    package var obstacle: LaunchObstacle
 
     package init(
         _ message: String, lastLine: String? = nil, status: RunExit.Status? = nil,
-        cause: LaunchFailureCause? = nil
+        cause: LaunchFailureCause? = nil, obstacle: LaunchObstacle = .invalid
     ) {
+        self.obstacle = obstacle
         self.message = message
         self.lastLine = lastLine
         self.status = status

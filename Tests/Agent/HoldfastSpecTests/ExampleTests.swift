@@ -4,7 +4,7 @@ import Testing
 
 @Suite("Example jobs files")
 struct ExampleTests {
-    @Test("The quickstart example is valid and can run on this machine")
+    @Test("The quickstart example is valid")
     func quickstart() throws {
         let path = URL(filePath: #filePath).deletingLastPathComponent()
             .appending(path: "../../../examples/quickstart/jobs.yaml").standardizedFileURL
@@ -15,7 +15,6 @@ struct ExampleTests {
             ])
         #expect(
             file.warnings.isEmpty && file.hazards(beside: .init(machine: "h1", zone: "")).isEmpty)
-        #expect(HostPrerequisiteCheck.checkOnThisHost(file).isEmpty)
         #expect(file.jobs[0].spec.restart.delay == .milliseconds(200))
         #expect(file.jobs[1].spec.start == .onDemand)
         #expect(file.jobs[3].spec.command[2].contains("report of lisbon by"))

@@ -231,7 +231,6 @@ struct SupervisionFieldTests {
             ("reload: [kill, -HUP, $MAINPID]", "is not expanded"),
             ("reload: kill -HUP $MAINPID", nil),
             ("pre_start: source /a", "as in bash"),
-            ("depends_on: once", "if that job is a service"),
             ("depends_on: onse", "not in this file"),
         ] as [(String, String?)])
     func notes(fields: String, expected: String?) throws {

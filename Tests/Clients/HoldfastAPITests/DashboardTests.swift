@@ -178,7 +178,8 @@ struct DashboardTests {
     func overview() throws {
         let server = try TestServer()
         defer { server.stop() }
-        try server.apply(["nightly"], #"{"command":["/no/x"],"schedule":{"cron":"0 0 29 2 *"}}"#)
+        try server.apply(["nightly"], #"{"command":["/bin/x"],"schedule":{"cron":"0 0 29 2 *"}}"#)
+        try server.apply(["broken"], #"{"command":["no-such-x"],"start":"on-demand"}"#)
         let key = try Key("nightly")
         try server.withState { state in
             for kind in [.hostDown]
@@ -194,7 +195,7 @@ struct DashboardTests {
         }
         let open = try Self.get(server, "/", on: server.serveStatusPage()).text
         #expect(open.contains(">host-down<") && !open.contains(">started<"))
-        #expect(open.contains("cannot run on h1") && !open.contains("/no/x"))
+        #expect(open.contains("cannot run on h1") && !open.contains("no-such-x"))
     }
 
     @Test("The link of an event leads to the events of a job that no longer exists")

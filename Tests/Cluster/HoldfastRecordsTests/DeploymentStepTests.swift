@@ -62,10 +62,12 @@ struct DeploymentStepTests {
         }
 
         mutating func end(
-            _ cause: RunOutcome.Cause, _ termination: RunOutcome.Termination = .exited(code: 1)
+            _ cause: RunOutcome.Cause, _ termination: RunOutcome.Termination = .exited(code: 1),
+            at time: Int64 = 1000
         ) throws {
             var report = KeyRecordChange.ExitReport(
-                termination: termination, cause: cause, endedAt: Self.time, duration: .seconds(1))
+                termination: termination, cause: cause, endedAt: WallTime(milliseconds: time),
+                duration: .seconds(1))
             report.hasUntriedHost = true
             try self.apply(.free(nonce: self.nonce, report))
         }
@@ -163,9 +165,12 @@ struct DeploymentStepTests {
     @Test(
         "A running migration is not replaced, pruned, restarted or moved", arguments: [false, true])
     func runningMigration(restartsOnFailure: Bool) throws {
-        var (job, spec, promotion) = (Job(), Self.migration("one"), DeploymentStep.Promotion())
+        var job = Job()
+        var spec = Self.migration("one")
+        let promotion = DeploymentStep.Promotion()
         if restartsOnFailure {
-            (spec.restart.condition, promotion.hasDependent) = (.onFailure, true)
+            spec.restart.condition = .onFailure
+            spec.type = .once
         }
         try job.stage(1, DeploymentTarget(spec))
         try job.step(1, .promote(promotion))
@@ -185,7 +190,7 @@ struct DeploymentStepTests {
 
     @Test("Only a rollback skips a migration, and it claims no success that there was not")
     func restoredMigration() throws {
-        for (isRestoration, isComplete) in [(false, true), (true, true), (true, false)] {
+        for (isRestoration, isComplete) in [(false, false), (true, true), (true, false)] {
             var (job, target) = (Job(), DeploymentTarget(Self.migration("one")))
             (target.isRestoration, target.isComplete) = (isRestoration, isComplete)
             try job.deploy(1, Self.migration("two"))
@@ -194,6 +199,87 @@ struct DeploymentStepTests {
             #expect(job.record.shouldRun == !isRestoration)
             #expect(job.record.isComplete == (isRestoration && isComplete))
         }
+    }
+
+    @Test(
+        "A retry after a rollback skips the migration that has succeeded, and any other work runs",
+        arguments: ["one", "two", "three"])
+    func retryAfterRollback(work: String) throws {
+        var job = Job()
+        for (number, name) in zip(UInt64(1)..., ["one", "two"]) {
+            try job.deploy(number, Self.migration(name))
+            try job.start()
+            try job.end(.spontaneous, .exited(code: 0), at: Int64(number))
+        }
+        var target = DeploymentTarget(Self.migration("zero"))
+        target.isRestoration = true
+        target.isComplete = true
+        try job.stage(3, target)
+        try job.step(3, .promote(.init()))
+        try job.deploy(4, Self.migration(work))
+        #expect(job.record.shouldRun == (work != "two") && job.record.isComplete == (work == "two"))
+    }
+
+    @Test("C45: 'type' restarts and repeats nothing, and a service replaces its own endless run")
+    func addedType() throws {
+        var job = Job()
+        var spec = Self.migration("one")
+        try job.deploy(1, spec)
+        try job.start()
+        spec.type = .once
+        try job.deploy(2, spec)
+        #expect(job.record.job?.spec.type == .once && job.record.runsMigration)
+        spec.type = .service
+        spec.restart.condition = .always
+        try job.deploy(3, spec)
+        #expect(job.record.kind == .service)
+    }
+
+    @Test(
+        "C45: A service that succeeds at once fails its deployment, unless its delay says that it is a loop",
+        arguments: [1, 2])
+    func loop(delay: Int) throws {
+        var job = Job()
+        var spec = self.one
+        spec.restart.delay = .seconds(delay)
+        try job.deploy(1, spec)
+        try job.start()
+        try job.end(.spontaneous, .exited(code: 0))
+        #expect(job.record.shouldRun == (delay == 2) && job.record.hasFailedAsLoop == (delay == 1))
+    }
+
+    @Test(
+        "C46: A state directory must exist once a run has used it, until the job is deleted or pinned elsewhere"
+    )
+    func usedState() throws {
+        func spec(_ names: [String], on host: String = "h1") -> JobSpec {
+            var spec = JobSpec(
+                command: ["one"], placement: Placement(require: [Label(name: "host", value: host)]))
+            spec.plan[.state] = names
+            return spec
+        }
+        var job = Job()
+        var required: [String]? {
+            job.record.job.map { job.record.withUsedState($0.spec).usedStateDirectories }
+        }
+        try job.deploy(1, spec(["a"]))
+        try job.start(isReady: false)
+        try job.end(.spontaneous, .launchFailed(step: 1, errorNumber: 2))
+        #expect(required == [])
+        try job.start()
+        #expect(required == ["a"])
+        try job.deploy(2, spec(["a", "b"]))
+        try job.end(.stopped)
+        #expect(required == ["a"])
+        try job.deploy(3, spec(["a"], on: "h2"))
+        try job.deploy(4, spec(["a"]))
+        #expect(required == [])
+        try job.start(isReady: false)
+        try job.end(.spontaneous)
+        #expect(required == ["a"])
+        try job.apply(.remove(request: job.nonce))
+        try job.deploy(5, spec(["a"]))
+        #expect(required == [])
     }
 
     @Test("A job that a revert leaves alone cannot make that revert fail")

@@ -346,6 +346,34 @@ struct CommandTests {
             try CommandOutput.runCLI(["check", "-", "--local"], input: missingProgram).status == 1)
     }
 
+    @Test("check reports everything that is missing on this machine with its position")
+    func checkWithoutAgent() throws {
+        let text = """
+            version: 1
+            defaults: {user: nobody-such}
+            jobs:
+              a: {command: [/etc/passwd]}
+              b: {command: [/no/x], directory: /no, user: root}
+              c: {command: [/etc], group: no-such, user: 4711}
+              d: {command: [no-such-program], user: root}
+              e: {shell: 'true', user: root, group: root, directory: /}
+            """
+        let result = try CommandOutput.runCLI(["check", "-", "--local"], input: text)
+        let expected = [
+            "2:18: user 'nobody-such' does not exist on this host",
+            "4:17: command '/etc/passwd' is not executable",
+            "5:17: command '/no/x' does not exist on this host",
+            "5:36: directory '/no' does not exist on this host",
+            "6:17: command '/etc' is not a file",
+            "6:31: group 'no-such' does not exist on this host",
+            "7:17: command 'no-such-program' was not found in "
+                + "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+        ]
+        let lines = result.errorOutput.split(separator: "\n").map(String.init)
+        #expect(result.status == 1 && lines.dropLast() == expected.map { "(standard input):" + $0 })
+        #expect(lines.last?.contains("permissions of the jobs' users were not checked") == true)
+    }
+
     @Test("check exits 1 for a large file that has only a comment", .gateOnly)
     func checkRejectsLargeComment() throws {
         let huge = String(repeating: "#", count: 5_000_000)

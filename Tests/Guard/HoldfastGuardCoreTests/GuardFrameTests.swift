@@ -49,7 +49,9 @@ struct GuardFrameTests {
                     status: .exited(code: 0), cause: .natural, duration: .zero, failure: "refused")),
         ]
         // The highest launch field rises with each release, and is no part of the format.
-        let reports = (GuardSamples.reports + [.hello(hello)] + failures).map {
+        var rehearsing = GuardSamples.hello(runs: [])
+        rehearsing.rehearses = true
+        let reports = (GuardSamples.reports + [.hello(hello), .hello(rehearsing)] + failures).map {
             report -> GuardReport in
             guard case .hello(var hello) = report else { return report }
             hello.highestLaunchField = 10

@@ -57,6 +57,7 @@ enum GuardSamples {
         .revoke(name),
         .acknowledge(name),
         .retire(epoch: .max), .setDependencies(name, [1, .max]),
+        .rehearse(Rehearsal(number: 9, launches: [launchSpec(), launchSpec(freezeLimit: nil)])),
         .attachment(.attach(attachSpec())),
         .attachment(.attach(attachSpec(hold: .processOnly, onDeadline: .kill))),
         .attachment(.grant(nonce, epoch: 7, .max)),
@@ -121,6 +122,7 @@ enum GuardSamples {
         .attachment(.endOfList), .attachment(.warned(nonce, .requested)),
         .attachment(.attached(nonce, .cgroup)),
         .attachment(.inside(nonce, 3)), .stopping(name),
+        .rehearsed(Rehearsal.Report(number: 9, refused: [3], output: [1, 2])),
         .attachment(.refused(nonce, .notPermitted)), .attachment(.granted(nonce, .group)),
         .attachment(.denied(nonce, .fenced)), .attachment(.detached(nonce, .unknown)),
     ]

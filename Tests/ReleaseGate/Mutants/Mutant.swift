@@ -879,6 +879,22 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c35OnlyRestorationSkips
     /// A rollback runs a migration.
     case c35RestoredMigrationIsSkipped
+    /// A retry after a rollback repeats a migration that has succeeded.
+    case c35RetrySkips
+    /// After a rollback, any migration is skipped.
+    case c35OlderWorkRuns
+    /// A service waits for the end of its own run, which was taken for a migration.
+    case c35ServiceReplacesItsRun
+    /// The dependents of a job with `type: service` wait for it to succeed.
+    case c45TypeServiceCounts
+    /// A job with `type: once` is interrupted like a service.
+    case c45TypeOnceCounts
+    /// Adding `type` restarts a job.
+    case c45TypeRestartsNothing
+    /// A deployed service that succeeds at once starts again.
+    case c45LoopFailsDeployment
+    /// A launch creates a state directory again that the job has used.
+    case c46UsedStateIsRequired
     /// A job changes before its migration has succeeded.
     case c36MigrationIsAwaited
     /// A job changes before its changed dependency works.

@@ -3,7 +3,7 @@ import HoldfastNode
 import HoldfastRecords
 import HoldfastSimulation
 
-/// The mutants of deployments (C25, C32 to C37, C41).
+/// The mutants of deployments (C25, C32 to C37, C41, C45, C46).
 extension MutationTest {
     static let deploymentTests: [MutationTest] =
         Self.simulatedDeployments + Self.scriptedDeployments + Self.largePoolTests
@@ -37,6 +37,10 @@ extension MutationTest {
             (.c33CommitIsAwaited, [.laterDeploymentWins]),
             (.c33StagingIsAbandoned, [.deploymentsEnd]),
             (.c35OnlyRestorationSkips, [.deploymentIsHarmless]),
+            (.c35RetrySkips, [.deploymentIsHarmless]),
+            (.c35OlderWorkRuns, [.deploymentIsHarmless]),
+            (.c45TypeOnceCounts, [.deploymentIsHarmless]),
+            (.c45TypeServiceCounts, [.deploymentsEnd, .successIsTrue]),
             (.c36DependencyIsAwaited, [.successIsTrue]),
             (.c36MinimumHealthyTime, [.successIsTrue, .stopsDoNotOverlap]),
         ] as [(Mutant, Set<Violation.Rule>)]).map {
@@ -332,6 +336,36 @@ extension MutationTest {
             stricter.refusesOutsideWork = true
             return !stored.isInterrupted(by: stricter)
         },
+        Self.unit(.c45TypeRestartsNothing, "'type' spares a migration", .workIsNotRepeated) {
+            let stored = JobSpec(command: ["migrate"], restart: RestartPolicy(condition: .never))
+            var typed = stored
+            typed.type = .once
+            return !stored.isInterrupted(by: typed)
+        },
+        Self.unit(.c35ServiceReplacesItsRun, "a migration becomes a service", .deploymentsEnd) {
+            var staging = DeploymentStep.MarkParameters()
+            staging.owner = 1
+            let service = DeploymentTarget(JobSpec(command: ["migrate"]))
+            let staged = Self.changed(
+                Self.running(Self.deployed()), by: 2, .stage(service, staging))
+            return Self.changed(staged, by: 2, .promote(.init())) != nil
+        },
+        Self.unit(.c45LoopFailsDeployment, "a new service succeeds at once", .successIsTrue) {
+            let running = Self.running(Self.deployed(JobSpec(command: ["report"])))
+            let exit = KeyRecordChange.ExitReport(
+                termination: .exited(code: 0), cause: .spontaneous, endedAt: Self.epoch,
+                duration: .zero)
+            return Self.changed(running, .free(nonce: Self.request, exit))?.shouldRun == false
+        },
+        Self.unit(.c46UsedStateIsRequired, "a pinned job has run", .workIsNotRepeated) {
+            var spec = JobSpec(
+                command: ["billing"],
+                placement: Placement(require: [Label(name: "host", value: "h0")]))
+            spec.plan[.state] = ["billing"]
+            return Self.running(Self.deployed(spec))?.withUsedState(spec).usedStateDirectories == [
+                "billing"
+            ]
+        },
         Self.unit(.x2OpenMarkIsKept, "a staged job is no tombstone", .successIsTrue) {
             Self.staged()?.isEmpty == false
         },
@@ -355,6 +389,21 @@ extension MutationTest {
 
     private static func deployed() -> KeyRecord? {
         Self.changed(Self.staged(), by: 1, .promote(.init()))
+    }
+
+    private static func deployed(_ spec: JobSpec) -> KeyRecord? {
+        Self.changed(
+            Self.changed(nil, by: 1, .stage(DeploymentTarget(spec), .init())), by: 1,
+            .promote(.init()))
+    }
+
+    private static func running(_ record: KeyRecord?) -> KeyRecord? {
+        guard let host = try? HostName("h0") else { return nil }
+        let claimed = Self.changed(
+            record,
+            .claim(session: SessionID(host: host, epoch: 1), nonce: Self.request, at: Self.epoch))
+        return Self.changed(
+            claimed, .started(nonce: Self.request, processID: 2, at: Self.epoch, isReady: true))
     }
 
     private static func changed(

@@ -82,7 +82,19 @@ struct RunnerInputTests {
 
     @Test("The encoding of a plan is unchanged, and unknown fields are skipped")
     func goldenBytes() throws {
-        try GoldenBytes.check("runner-plan", version: 1, [Self.plan], \.bytes)
+        var used = Self.plan
+        used.usedStateDirectories = ["shop"]
+        try GoldenBytes.check("runner-plan", version: 1, [Self.plan, used], \.bytes)
+        let finding = RehearsalVerdict.Finding(.program, 1, RunStepFailure("no", obstacle: .denied))
+        let verdict = RehearsalVerdict(token: 7, findings: [finding])
+        try GoldenBytes.check(
+            "rehearsal", version: 1,
+            lines: [
+                GoldenBytes.line(
+                    "plan", RehearsalPlan(Self.plan, programs: [.init("/a", .helper)]).bytes),
+                GoldenBytes.line("verdict", verdict.bytes),
+            ])
+        #expect(RehearsalVerdict.all(in: verdict.bytes + verdict.bytes.dropLast()) == [verdict])
         #expect(try RunnerPlan(bytes: Self.plan.bytes + LaterFields.ignorable) == Self.plan)
     }
 

@@ -3,6 +3,7 @@ package import HoldfastCore
 internal import HoldfastDaemon
 package import HoldfastGuardCore
 internal import HoldfastLinux
+internal import HoldfastRunCore
 internal import MemoryGuard
 internal import Synchronization
 
@@ -28,9 +29,16 @@ package final class FakeGuard: NodeGuardInterface {
 
     package var privilegeDescription: String? { nil }
     package var processID: Int32? { getpid() }
+    package var rehearses: Bool { true }
     package func supports(_ spec: LaunchSpec) -> Bool { true }
     package func send(_ request: GuardRequest) { self.step { $0.receive(.request(request)) } }
     package func stop() { self.state.withLock { $0.deliver = nil } }
+
+    /// Finds nothing, because this guard launches anything.
+    package func rehearse(_ launches: [LaunchSpec]) -> Rehearsal.Report? {
+        let verdicts = launches.map { RehearsalVerdict(token: $0.name.token, findings: []) }
+        return Rehearsal.Report(number: 0, output: verdicts.flatMap(\.bytes))
+    }
 
     /// Connects an agent, which receives all later reports through `deliver`.
     func connect(_ deliver: @escaping @Sendable (GuardReport, OwnedDescriptor?) -> Void) {

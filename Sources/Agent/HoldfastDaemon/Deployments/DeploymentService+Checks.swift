@@ -7,9 +7,6 @@ import HoldfastSpec
 
 /// Refuses the definitions that conflict with the cluster, or that are known to fail.
 extension DeploymentService {
-    /// How long the hosts may take to say whether they have what a job needs.
-    private static let surveyTimeout = Duration.seconds(3)
-
     /// Calls `body` if nothing speaks against a batch, and otherwise `onFailure`.
     ///
     /// Without `hosts`, nobody asks whether the jobs could be launched.
@@ -44,6 +41,7 @@ extension DeploymentService {
                 ?? self.node.cache.admissionFailure(
                     for: request.options.kind == .apply ? jobs : [], areDeclared: true,
                     dropping: dropped)
+                ?? self.kindFailure(request, jobs, dropping: dropped)
             {
                 return fail(failure)
             }
@@ -52,12 +50,17 @@ extension DeploymentService {
                 isRollback: request.options.kind == .undo, dropping: dropped,
                 planned: request.isDryRun ? request.sets?.declared ?? [] : [], onFailure: fail
             ) {
-                self.checkLaunches(
-                    of: hosts == nil ? [] : jobs, dropping: dropped, prunes: prunes, asking: hosts
-                ) {
-                    failure in
+                let finish = { (failure: APIFailure?) in
                     guard !isCancelled else { return }
                     if let failure { fail(failure) } else { cancel = body() }
+                }
+                if let hosts {
+                    LaunchAdmission(
+                        of: jobs, in: request, dropping: dropped, prunes: prunes, self.node.cache
+                    )
+                    .check(asking: hosts, finish)
+                } else {
+                    finish(nil)
                 }
                 return {}
             }
@@ -79,6 +82,15 @@ extension DeploymentService {
         }
     }
 
+    /// Returns an error if a job needs a `type`, which a rollback cannot add.
+    private func kindFailure(
+        _ request: DeploymentRequest, _ jobs: [(Key, JobSpec)], dropping dropped: Set<Key>
+    ) -> APIFailure? {
+        guard request.options.kind == .apply else { return nil }
+        return self.node.cache.openKind(among: jobs, of: request, dropping: dropped).map(
+            APIFailure.init)
+    }
+
     /// Returns an error if a host with an earlier release could perform the deployment wrongly.
     private func upgradeFailure(_ request: DeploymentRequest, _ jobs: [(Key, JobSpec)])
         -> APIFailure?
@@ -91,113 +103,25 @@ extension DeploymentService {
                     "\(host) has a version before \(Version.oldestPeer), which cannot share a cluster with this one",
                 next: "upgrade or remove that host; nothing was changed", exit: .badData)
         }
-        guard cache.host(earlierThan: Version.text) != nil,
-            let (key, _) = jobs.first(where: {
-                cache.keys[$0]?.record.mayBeRepeatedByRC4(changingTo: $1) == true
-            })
-        else { return nil }
-        return self.context.upgradeFailure(
-            "cannot apply job '\(key)'",
-            feature: "changing the settings of a job that must not run twice",
-            until: "leave the job as 'holdfast get \(shell: key)' prints it")
-    }
-
-    /// Reports a job that no host can launch, if it replaces or follows one that exists (C36).
-    private func checkLaunches(
-        of jobs: [(Key, JobSpec)], dropping dropped: Set<Key>, prunes: Bool,
-        asking hosts: PrerequisiteService?,
-        _ completion: @escaping (APIFailure?) -> Void
-    ) {
-        let cache = self.node.cache
-        func refusal(_ key: Key, why: String, next: String) -> APIFailure {
-            APIFailure(
-                status: 409, summary: "cannot apply job '\(key)'", why: why,
-                next: next + "; nothing was changed", exit: .badData)
-        }
-        // A migration may install what is missing.
-        let dependencies = Set(jobs.flatMap(\.1.dependencies))
-        let installers = jobs.filter { key, spec in
-            let record = cache.keys[key]?.record
-            return spec.kind.isMigration(hasDependent: dependencies.contains(key))
-                && (record?.isComplete != true || record?.job?.spec.hasSameWork(as: spec) != true)
-        }.map(\.0)
-        var asked: [(key: Key, spec: JobSpec, old: JobSpec?)] = []
+        guard cache.host(earlierThan: Version.text) != nil else { return nil }
         for (key, spec) in jobs {
-            let old = cache.keys[key]?.record.job?.spec
-            guard old.map({ !$0.isRunEquivalent(to: spec) }) ?? prunes else { continue }
-            if old?.placement != spec.placement || old == nil, !spec.placement.isUnrestricted,
-                cache.isComplete, let obstacle = cache.placementObstacle(to: spec)
-            {
-                return completion(
-                    refusal(
-                        key, why: "it could not start, because \(obstacle)",
-                        next: "compare the job with 'holdfast hosts'"))
+            guard let record = cache.keys[key]?.record else { continue }
+            let summary = "cannot apply job '\(key)'"
+            if record.mayBeRepeatedByRC4(changingTo: spec) {
+                return self.context.upgradeFailure(
+                    summary, feature: "changing the settings of a job that must not run twice",
+                    until: "leave the job as 'holdfast get \(shell: key)' prints it")
             }
-            guard installers.isEmpty || installers == [key],
-                !spec.launchPrerequisites(besidesThoseOf: old).isEmpty
-            else { continue }
-            asked.append((key, spec, old))
-        }
-        let stateful = jobs.filter {
-            $1.checks.contains(.stateDirectory) && cache.isNewOrChanged($0, $1)
-        }
-        let sharing = jobs.filter {
-            $1.user == nil && !$1.plan.environmentFiles.isEmpty && cache.isNewOrChanged($0, $1)
-        }
-        guard !asked.isEmpty || !stateful.isEmpty || !sharing.isEmpty, let hosts else {
-            return completion(nil)
-        }
-        hosts.check(
-            asked.map { ($0.key, $0.spec) } + stateful + sharing, within: Self.surveyTimeout
-        ) {
-            survey in
-            let inherited = cache.localStates(of: dropped)
-            for (key, spec) in stateful {
-                // A network file system on another host does not have the files of a local disk.
-                for name in spec.plan[.state] {
-                    for source in cache.sources(of: name, for: key, inheriting: inherited) {
-                        let found = survey.problems.first { $0.key.text == source.host }?.value
-                        guard let problem = found?[.networkState(name)]?.text else { continue }
-                        let hazard = JobHazard.localState(
-                            of: key, problem + " of \(source.host)", host: source.host)
-                        return completion(APIFailure(hazard))
-                    }
-                }
-                let needs = spec.plan[.state].map(Prerequisite.networkState)
-                guard let problem = survey.commonProblem(with: needs, of: spec) else { continue }
-                let host = cache.lastHost(of: key)?.text
-                return completion(APIFailure(JobHazard.localState(of: key, problem, host: host)))
+            guard request.options.kind == .apply, record.hasSkippedRun else { continue }
+            let history = RevisionHistory(in: cache.entries[RevisionHistory.entry(of: key)]?.record)
+            if let number = record.revisionRepeatedByRC4(changingTo: spec, history) {
+                return self.context.upgradeFailure(
+                    summary, feature: "skipping a migration that has succeeded before a rollback",
+                    until:
+                        "first run 'holdfast undo \(shell: key) --to \(shell: number)', which does not run it"
+                )
             }
-            for (key, spec) in sharing {
-                let needs = spec.plan.environmentFiles.map { Prerequisite.sharedFile($0.path) }
-                guard let problem = survey.commonProblem(with: needs, of: spec) else { continue }
-                return completion(
-                    refusal(
-                        key, why: problem + ", and every job without 'user' could read its values",
-                        next: "give the job its own 'user'"))
-            }
-            for (key, spec, old) in asked {
-                guard
-                    let problem = survey.commonProblem(
-                        with: spec.launchPrerequisites(besidesThoseOf: old), of: spec)
-                else { continue }
-                return completion(
-                    refusal(
-                        key, why: "no host can launch it: \(problem)",
-                        next: "correct the job, or first install what it needs"))
-            }
-            completion(nil)
         }
-    }
-}
-
-extension JobSpec {
-    /// Returns what a launch needs, and `old` did not.
-    fileprivate func launchPrerequisites(besidesThoseOf old: JobSpec?) -> [Prerequisite] {
-        let known = Set(old?.prerequisites.map(\.prerequisite) ?? [])
-        return self.prerequisites.filter {
-            ![.onFailure, .onRecovery, .reload, .stop].contains($0.field)
-                && !known.contains($0.prerequisite)
-        }.map(\.prerequisite)
+        return nil
     }
 }

@@ -139,7 +139,10 @@ extension DeploymentService {
         }
         if let old, record.mayHaveDoneWork, spec.kind.isDoneAfterSuccess, !old.hasSameWork(as: spec)
         {
-            job.notes.append("its work changes, so it runs again")
+            job.notes.append(
+                record.hasEarlierSuccess(of: spec) || request.target.isComplete
+                    ? "this work has succeeded before the rollback, so it does not run again"
+                    : "its work changes, so it runs again")
         }
         if case .command = spec.reload, old?.needsRunner == false, !isRestarted,
             record.holder != nil

@@ -124,13 +124,19 @@ extension DeploymentService {
     ) {
         self.context.requireCompleteCache(Self.summary(ofRefused: request), onFailure) {
             var request = request
-            var specs = self.node.cache.admitted(request.definitions).makeIterator()
+            let cache = self.node.cache
+            var specs = cache.admitted(request.definitions).makeIterator()
             for (index, job) in request.jobs.enumerated() where job.target.spec != nil {
                 guard let (key, spec) = specs.next() else { break }
-                let stored = self.node.cache.keys[key]?.record.job
-                request.jobs[index].target = DeploymentTarget(
-                    spec, set: job.target.set, over: stored)
+                let record = cache.keys[key]?.record
+                var target = DeploymentTarget(spec, set: job.target.set, over: record?.job)
+                target.isComplete =
+                    record?.hasEarlierSuccess(of: spec) {
+                        RevisionHistory(in: cache.entries[RevisionHistory.entry(of: key)]?.record)
+                    } == true
+                request.jobs[index].target = target
             }
+            request.sets?.addFormerSetsOfOtherHosts(in: cache)
             body(request)
         }
     }
@@ -207,18 +213,21 @@ extension DeploymentService {
         }
         let names = body.names ?? []
         let adopted = body.adopt ?? []
-        if let why = (names + adopted).lazy.compactMap(JobRevisionInfo.validationError(forSet:))
-            .first
-        {
+        let former = body.former ?? []
+        if let why = (names + adopted + former).lazy.compactMap(
+            JobRevisionInfo.validationError(forSet:)
+        )
+        .first {
             throw .invalidBody("sets", why)
         }
         var sets = JobSets(
             names + request.jobs.compactMap(\.target.set),
             declaring: try keys(body.keys, "keys").union(request.definitions.map(\.0)))
-        guard adopted.isEmpty || !sets.names.isEmpty else {
+        guard (adopted.isEmpty && former.isEmpty) || !sets.names.isEmpty else {
             throw .invalidBody("sets.adopt", "the request has no set that could adopt another")
         }
         sets.adopted = Set(adopted.map { ByteEqualString($0) })
+        sets.former = Set(former.map { ByteEqualString($0) })
         sets.counted = try keys(body.counted, "counted")
         sets.prunes = body.prune == true
         sets.overrides = body.overrides == true

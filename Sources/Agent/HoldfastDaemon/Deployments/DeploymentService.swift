@@ -252,7 +252,7 @@ final class DeploymentService {
                 if job.kind == .attached {
                     return completion(.needsClient("restart", key))
                 }
-                if record.runsMigration(), !job.isTransient {
+                if record.runsMigration, !job.isTransient {
                     return completion(.migrating("restart", key))
                 }
             }

@@ -30,8 +30,8 @@ package final class APILoopNodeClient {
     /// A directory other than the data directory that does not respond (D6).
     var stalledDirectory: String?
     var lostOutputWarning: String?
-    /// The PID of the guard that connected last, whose mounts and cgroup the jobs inherit.
-    private(set) var guardProcessID: Int32?
+    /// The channel to the guard, once one has connected.
+    private(set) var guardChannel: (any NodeGuardInterface)?
     /// The warnings that components other than the node add to `holdfast status`, by subject.
     private(set) var warnings: [String: [FindingDocument]] = [:]
     /// The ports of jobs on which each host cannot listen.
@@ -374,8 +374,7 @@ package final class APILoopNodeClient {
             self.slowCommit = slowCommit
             (self.counters.commits, self.counters.queueLengths["disk"]) = (commits, waiting)
         case .guardPrivileges(let privileges): self.guardPrivileges = privileges
-        case .guardProcess(let id):
-            self.guardProcessID = id
+        case .guardProcess(let channel): self.guardChannel = channel
         case .refreshed(let id): self.refreshHandlers.removeValue(forKey: id)?()
         case .event(let event, let time): self.recordEvent(event, at: time)
         case .disconnected(let host, let now): self.cache.disconnections[host] = now

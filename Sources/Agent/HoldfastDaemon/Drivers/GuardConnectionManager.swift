@@ -3,6 +3,7 @@ import HoldfastCore
 import HoldfastGuardClient
 package import HoldfastGuardCore
 package import HoldfastLinux
+import HoldfastProcesses
 package import Logging
 import Synchronization
 
@@ -39,6 +40,9 @@ package final class GuardConnectionManager: NodeGuardInterface {
         /// The privileges of the guard that sent the latest hello.
         var privileges: String?
         var isStopped = false
+        var rehearsalCount: UInt64 = 0
+        /// The reports that threads wait for, by the number of their rehearsal.
+        var rehearsals: [UInt64: Promise<Rehearsal.Report?>] = [:]
     }
 
     private let path: String
@@ -114,6 +118,27 @@ package final class GuardConnectionManager: NodeGuardInterface {
         }
     }
 
+    /// Whether a guard is connected that can rehearse launches (G34).
+    package var rehearses: Bool { self.state.withLock { $0.connection }?.rehearses == true }
+
+    /// Has the guard rehearse launches of one user, and blocks for as long as that takes.
+    ///
+    /// - Returns: The report, or `nil` if the guard cannot be asked or is lost.
+    package func rehearse(_ launches: [LaunchSpec]) -> Rehearsal.Report? {
+        let report = Promise<Rehearsal.Report?>()
+        let (connection, number) = self.state.withLock { state in
+            state.rehearsalCount += 1
+            state.rehearsals[state.rehearsalCount] = report
+            return (state.connection, state.rehearsalCount)
+        }
+        defer { self.state.withLock { $0.rehearsals[number] = nil } }
+        let request = GuardRequest.rehearse(Rehearsal(number: number, launches: launches))
+        guard let connection, connection.rehearses,
+            (try? connection.send(request, client: nil)) != nil
+        else { return nil }
+        return report.wait()
+    }
+
     /// Returns whether the connected guard can decode a launch spec.
     ///
     /// Returns `true` while disconnected, because no request is sent then.
@@ -146,7 +171,10 @@ package final class GuardConnectionManager: NodeGuardInterface {
                 hasWarned = false
                 let start = Clocks.read()
                 self.read(connection, &last)
-                self.state.withLock { $0.connection = nil }
+                self.state.withLock { state in
+                    state.connection = nil
+                    for report in state.rehearsals.values { report.fulfill(nil) }
+                }
                 let isShortLived =
                     Clocks.read().holderElapsed(since: start) <= Self.stableConnectionDuration
                 shortLivedCount = isShortLived ? shortLivedCount + 1 : 0
@@ -170,6 +198,8 @@ package final class GuardConnectionManager: NodeGuardInterface {
         while true {
             do throws(GuardFrameError) {
                 switch try connection.receive() {
+                case .report(.rehearsed(let report), _):
+                    self.state.withLock { $0.rehearsals[report.number] }?.fulfill(report)
                 case .report(let report, let pipe):
                     if case .hello = report {
                         if let last { self.reportPreviousGuard(last) }

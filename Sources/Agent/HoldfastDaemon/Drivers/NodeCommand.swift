@@ -67,8 +67,8 @@ package indirect enum NodeNotification: Sendable {
     case disk(commits: UInt64, waiting: Int, slowCommit: HostDiagnosis.SlowCommit?)
     /// A description of the user that the guard runs as.
     case guardPrivileges(String?)
-    /// The PID of the guard that has just connected.
-    case guardProcess(Int32?)
+    /// A guard has just connected to this channel.
+    case guardProcess((any NodeGuardInterface)?)
     /// The runs that the guard has when it connects.
     case guardRuns([RunID])
     /// All processes of a run are gone.

@@ -489,7 +489,7 @@ package final class NodeDriver {
         if case .hello(let hello) = report {
             self.notify(.guardRuns(hello.runs.map(\.name)))
             self.stuckKeys = []
-            self.notify(.guardProcess(self.guardChannel?.processID))
+            self.notify(.guardProcess(self.guardChannel))
         }
         if case .exited(let name, let exit) = report { self.notify(.runExited(name, exit)) }
         if case .controlled(_, let request, let result) = report {

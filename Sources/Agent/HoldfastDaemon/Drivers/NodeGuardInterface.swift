@@ -6,6 +6,8 @@ package import HoldfastGuardCore
 package protocol NodeGuardInterface: Sendable {
     var privilegeDescription: String? { get }
     var processID: Int32? { get }
+    var rehearses: Bool { get }
+    func rehearse(_ launches: [LaunchSpec]) -> Rehearsal.Report?
     func send(_ request: GuardRequest)
     func supports(_ spec: LaunchSpec) -> Bool
     func stop()

@@ -1,6 +1,7 @@
 import HoldfastAPI
 import HoldfastJSON
 import HoldfastJSONEncoder
+import HoldfastSpec
 
 /// The API that a host serves to the other members, on the streams of the proxy.
 ///
@@ -21,8 +22,8 @@ extension AnyEndpoint {
         response: .json(CurrentUsage.self))
 
     static let localPrerequisites = Endpoint(
-        .post, "/v1/host/prerequisites", permission: .administer,
-        summary: "Check whether this host has programs, users and directories.",
+        .post, "/v1/host/rehearsals", permission: .administer,
+        summary: "Rehearse launches on this host.",
         body: .json(PrerequisiteQuery.self, maxBytes: 4 * 1024 * 1024),
         response: .json(PrerequisiteQuery.Answer.self))
 }

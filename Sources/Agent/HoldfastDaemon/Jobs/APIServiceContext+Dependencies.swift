@@ -192,7 +192,8 @@ extension APIServiceContext {
 }
 
 extension KeyRecord {
-    fileprivate func stagedSpec(in deployment: UInt64?) -> JobSpec? {
+    /// Returns the definition that an earlier batch of a deployment has staged.
+    func stagedSpec(in deployment: UInt64?) -> JobSpec? {
         self.fence == deployment ? self.mark?.target?.spec : nil
     }
 }

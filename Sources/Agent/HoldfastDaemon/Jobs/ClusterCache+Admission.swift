@@ -33,6 +33,16 @@ extension ClusterCache {
         }
     }
 
+    /// Returns the specifications with which submitted definitions would be launched after an `apply`.
+    func asLaunched(_ jobs: [(Key, JobSpec)]) -> [(Key, JobSpec)] {
+        self.admitted(jobs).map { key, spec in
+            guard let record = self.keys[key]?.record, let stored = record.job?.spec else {
+                return (key, spec)
+            }
+            return (key, record.withUsedState(self.isNewOrChanged(key, spec) ? spec : stored))
+        }
+    }
+
     private func storedInstances(of pool: Key) -> [(Key, JobSpec)] {
         let instances = (self.index.pools[pool]?.all ?? []).compactMap { key -> (Key, JobSpec)? in
             guard let job = self.keys[key]?.record.job, !job.isTransient else { return nil }

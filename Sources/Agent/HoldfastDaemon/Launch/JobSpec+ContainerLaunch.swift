@@ -84,7 +84,7 @@ extension JobSpec {
     }
 
     /// Returns the path of `holdfast-run`, which is installed beside the agent.
-    private static func runnerPath() throws(LaunchPreparationError) -> String {
+    static func runnerPath() throws(LaunchPreparationError) -> String {
         var buffer = [UInt8](repeating: 0, count: Int(PATH_MAX))
         let count = readlink("/proc/self/exe", &buffer, buffer.count)
         guard count > 0, let slash = buffer[..<count].lastIndex(of: UInt8(ascii: "/")) else {

@@ -44,10 +44,20 @@ package struct LaunchPreparationError: Error, Hashable {
 /// the key, so that the launch does not wait for it.
 package final class LaunchSpecBuilder {
     /// An account that the host's policy allows, and the programs that it may execute.
-    private struct Permission: Sendable {
+    struct Permission: Sendable {
         var account: UserAccount
         var programRules: ExecRestrictions
         var isPowerlessDefault: Bool
+
+        /// Looks up an account, which may block, and checks that the host allows it.
+        init(user: String?, group: String?, _ policy: HostJobLaunchPolicy)
+            throws(LaunchPreparationError)
+        {
+            self.account = try UserAccount.resolve(user: user, group: group)
+            try policy.check(self.account)
+            self.programRules = policy.programRules(home: self.account.home)
+            self.isPowerlessDefault = policy.isPowerlessDefault(self.account, named: user)
+        }
     }
 
     private struct AccountName: Hashable {
@@ -108,11 +118,7 @@ package final class LaunchSpecBuilder {
         if let known = self.lookups[name], now < known.start + maximumAge { return known.result }
         let resolve: @Sendable () -> Result<Permission, LaunchPreparationError> = {
             Result { () throws(LaunchPreparationError) in
-                let account = try UserAccount.resolve(user: user, group: group)
-                try policy.check(account)
-                return Permission(
-                    account: account, programRules: policy.programRules(home: account.home),
-                    isPowerlessDefault: policy.isPowerlessDefault(account, named: user))
+                try Permission(user: user, group: group, policy)
             }
         }
         let lookup: Lookup =
@@ -160,7 +166,8 @@ package final class LaunchSpecBuilder {
         }
     }
 
-    private static func launchSpec(
+    /// Returns the launch of a run, or the reason why this host refuses it.
+    static func launchSpec(
         _ name: RunID, _ epoch: Epoch, _ spec: JobSpec, _ number: UInt64?, _ host: HostName,
         _ policy: HostJobLaunchPolicy, _ lookup: Result<Permission, LaunchPreparationError>
     ) -> Result<LaunchSpec, LaunchPreparationError> {

@@ -56,6 +56,7 @@ extension RunnerPlan {
         self.successCodes = spec.successCodes
         self.startsInStateDirectory = spec.directory == nil
         self.needsNetworkState = spec.checks.contains(.stateDirectory)
+        self.usedStateDirectories = spec.usedStateDirectories
         self.refusesUnclearVariables = spec.checks.contains(.environmentFile)
         self.userName = account.name
         self.userRuntimeDirectory = Self.path(in: "XDG_RUNTIME_DIR") ?? ""

@@ -1,119 +1,107 @@
-import CHoldfastLinux
-import Glibc
+import HoldfastCore
 import HoldfastGuardCore
 import HoldfastLinux
+import HoldfastRecords
+import HoldfastRunCore
 import HoldfastSpec
 import HoldfastSystem
 import SystemPackage
 
-/// Checks prerequisites on this host, including its policy and its cgroup controllers.
+/// Takes launches through the agent's own steps, and then has a runner rehearse them (G34).
 ///
-/// It reports only what is certain to fail a launch. The checks may block.
+/// It reports only what is certain to fail a launch. Its methods may block.
 struct PrerequisiteInspector: Sendable {
     typealias Problem = PrerequisiteQuery.Problem
 
+    let host: HostName
     let policy: HostJobLaunchPolicy
     /// The guard's PID and containment, if they are known.
     var guardProcessID: Int32?
     var containment: Containment?
+    /// Whether the runner has the calling user, which then stands in for the job's.
+    var runsAsCaller = false
+    /// Has a runner rehearse launches of one user, or returns `nil` if there is none.
+    let rehearse: @Sendable ([LaunchSpec]) -> Rehearsal.Report?
 
-    /// Returns the problem with each prerequisite, or `nil` for one that has none.
-    func problems(with prerequisites: [Prerequisite]) -> [Problem?] {
-        let view = JobFileSystemView(guardProcessID: self.guardProcessID)
-        let rules = self.policy.programRules(home: "")
-        return prerequisites.map { prerequisite in
-            // The same problem on several hosts becomes one finding, which names the hosts.
-            var problem =
-                HostPrerequisiteCheck.problem(
-                    with: prerequisite, location: "", isVisible: view.isVisible
-                )
-                .map { Problem(text: $0) } ?? self.agentProblem(with: prerequisite, rules, view)
-            let text = problem?.text ?? ""
-            problem?.text = String(
-                decoding: text.utf8.prefix(PrerequisiteQuery.problemBytes - 3), as: UTF8.self)
-            return problem
+    /// Returns the problems of each launch, or `nil` for one that could not be rehearsed.
+    func problems(with launches: [RehearsedLaunch]) -> [[Problem]?] {
+        var attempts = launches.enumerated().map { self.prepare($1, token: Token($0 + 1)) }
+        let orders = attempts.compactMap { $0?.order }
+        for group in Dictionary(grouping: orders, by: \.userID).values {
+            for report in self.reports(on: group) {
+                for token in report.refused where attempts.indices.contains(Int(token) - 1) {
+                    attempts[Int(token) - 1]?.noteRefusalByGuard()
+                }
+                for verdict in RehearsalVerdict.all(in: report.output)
+                where attempts.indices.contains(Int(verdict.token) - 1) {
+                    attempts[Int(verdict.token) - 1]?.note(verdict.findings)
+                }
+            }
+        }
+        return attempts.map { attempt in
+            guard let attempt, attempt.order == nil else { return nil }
+            return attempt.problems.filter { !self.runsAsCaller || !$0.obstacle.dependsOnRights }
         }
     }
 
-    private func agentProblem(
-        with prerequisite: Prerequisite, _ rules: ExecRestrictions, _ view: JobFileSystemView
-    ) -> Problem? {
-        func forbidden(_ subject: String, by setting: String) -> Problem {
-            Problem(text: "\(subject) is not allowed by '\(setting)'", isForbidden: true)
-        }
-        func isOutside(_ path: String) -> Bool {
-            guard !rules.directories.isEmpty, view.isVisible(path),
-                let resolved = CurrentProcess.realPath(path)
-            else { return false }
-            return !rules.directories.contains { directory in
-                let root = CurrentProcess.realPath(directory) ?? directory
-                return root == "/" || "\(resolved)/".hasPrefix("\(root)/")
-            }
-        }
-        switch prerequisite {
-        case .account(let user, let group): return self.accountProblem(user, group)
-        case .variable(let entry):
-            let name = entry.prefix { $0 != "=" }
-            return rules.permits(entry: entry)
-                ? nil : forbidden("variable \(name)", by: "allow.env")
-        case .directory(let path):
-            return path != "/" && isOutside(path)
-                ? forbidden("directory '\(path)'", by: "allow.directories") : nil
-        case .program(let name, let searchPath, let directory):
-            let lookup = ProgramPathResolver(searchPath: searchPath, directory: directory)
-            guard !rules.isEmpty, let path = lookup.find(name).map(lookup.absolute),
-                let resolved = CurrentProcess.realPath(path)
-            else { return nil }
-            if rules.shells.contains(where: { CurrentProcess.realPath($0) == resolved }) {
-                return forbidden("the shell '\(name)'", by: "allow.shell")
-            }
-            return isOutside(path) ? forbidden("command '\(name)'", by: "allow.directories") : nil
-        case .controller(let name):
-            return self.controllers?.contains(name) == false
-                ? Problem(text: "the cgroup v2 controller '\(name)' is not available") : nil
-        case .networkState(let name):
-            return HostPrerequisiteCheck.stateParents.allSatisfy { view.isLocal("\($0)/\(name)") }
-                ? Problem(text: "the 'state_directory' '\(name)' is on a local disk") : nil
-        case .sharedFile(let path):
-            guard let user = self.policy.defaultUser, view.isVisible(path),
-                let account = try? UserAccount.resolve(user: user, group: nil),
-                Self.denies(path, to: account)
-            else { return nil }
-            return Problem(text: "the default account may not read the env_file '\(path)'")
-        case .user, .group, .scriptProgram, .file: return nil
-        }
+    /// Rehearses launches of one user in as many parts as the guard's limits require.
+    private func reports(on orders: [LaunchSpec]) -> [Rehearsal.Report] {
+        let fits =
+            (try? GuardFrame.encode(.rehearse(Rehearsal(number: 0, launches: orders)))) != nil
+        guard !fits, orders.count > 1 else { return self.rehearse(orders).map { [$0] } ?? [] }
+        let half = orders.count / 2
+        return self.reports(on: Array(orders[..<half])) + self.reports(on: Array(orders[half...]))
     }
 
-    /// Returns whether the mode of a file, or of a directory above it, certainly keeps an account from reading it.
-    private static func denies(_ path: String, to account: UserAccount) -> Bool {
-        let names = path.split(separator: "/")
-        return account.userID != 0
-            && names.indices.contains { index in
-                let part = "/" + names[...index].joined(separator: "/")
-                var status = stat()
-                guard stat(part, &status) == 0,
-                    getxattr(part, "system.posix_acl_access", nil, 0) < 0
-                else { return false }
-                let isInGroup = (account.groups + [account.groupID]).contains(status.st_gid)
-                let shift: mode_t = status.st_uid == account.userID ? 6 : isInGroup ? 3 : 0
-                return status.st_mode >> shift & (index == names.count - 1 ? 4 : 1) == 0
-            }
-    }
-
-    private func accountProblem(_ user: String?, _ group: String?) -> Problem? {
+    /// Performs the agent's steps, or returns `nil` if their outcome is unknown.
+    private func prepare(_ launch: RehearsedLaunch, token: Token) -> RehearsalAttempt? {
+        guard var spec = launch.spec else { return nil }
+        spec.user = spec.user ?? self.policy.defaultUser
+        var attempt = RehearsalAttempt(spec, programs: launch.programs)
+        attempt.problems = self.missingControllers(of: spec.plan.limits)
         do throws(LaunchPreparationError) {
-            try self.policy.check(
-                UserAccount.resolve(user: user ?? self.policy.defaultUser, group: group))
+            if let problem = try Self.missingAccount(of: spec) {
+                attempt.problems.append(problem)
+                guard self.runsAsCaller else { return attempt }
+            }
+            if self.runsAsCaller { attempt.dropPrivileges() }
+            let permission = try LaunchSpecBuilder.Permission(
+                user: attempt.spec.user, group: attempt.spec.group, self.policy)
+            try attempt.prepare(as: permission, asCaller: self.runsAsCaller) { spec in
+                LaunchSpecBuilder.launchSpec(
+                    RunID(key: "rehearsal", token: token), 1, spec, nil, self.host, self.policy,
+                    .success(permission))
+            }
+        } catch {
+            guard error.cause != .accountLookup else { return nil }
+            attempt.note(error)
+        }
+        return attempt
+    }
+
+    private static func missingAccount(of spec: JobSpec) throws(LaunchPreparationError) -> Problem?
+    {
+        if let group = spec.group, try UserAccount.findGroup(group) == nil {
+            return Problem(.group, .missing, "group '\(group)' does not exist")
+        }
+        guard let user = spec.user else { return nil }
+        do throws(LaunchPreparationError) {
+            _ = try UserAccount.resolve(user: user, group: nil)
             return nil
         } catch {
-            if error.cause == .accountNotAllowed {
-                return Problem(text: error.detail, isForbidden: true)
-            }
-            // A user or group that the job names is a prerequisite of its own.
-            guard user == nil, let name = self.policy.defaultUser else { return nil }
-            return HostPrerequisiteCheck.problem(with: .user(name), location: "").map {
-                Problem(text: "the default \($0)")
-            }
+            guard error.cause == .unknownAccount else { throw error }
+            return Problem(.user, .missing, "user '\(user)' does not exist")
+        }
+    }
+
+    private func missingControllers(of limits: RunPlan.ResourceLimits) -> [Problem] {
+        let needs = [
+            (name: "memory", isNeeded: limits.memoryBytes != nil),
+            (name: "cpu", isNeeded: limits.milliCPUs != nil),
+            (name: "pids", isNeeded: limits.restrictsPIDs),
+        ]
+        return needs.filter { $0.isNeeded && self.controllers?.contains($0.name) == false }.map {
+            Problem(.limits, .invalid, "the cgroup v2 controller '\($0.name)' is not available")
         }
     }
 

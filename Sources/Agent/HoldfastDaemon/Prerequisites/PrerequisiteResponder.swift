@@ -1,64 +1,93 @@
+import HoldfastCore
+import HoldfastRecords
 import HoldfastSpec
 import NIOCore
 
-/// Answers queries about this host's prerequisites on the threads of a `BlockingWorkPool`.
+/// Rehearses launches for other hosts and for this one, on the threads of a `BlockingWorkPool`.
 ///
-/// A file system or the user database can hang. The prerequisites are therefore checked in groups,
-/// such as all paths below /mnt/nfs. A group that hangs is skipped until its thread returns, so it
-/// occupies no further threads and hides no other group.
+/// A file system or the user database can hang. The launches are therefore rehearsed in groups,
+/// such as all of one user with paths below /mnt/nfs. A group that hangs is skipped until its
+/// thread returns, so it occupies no further threads and hides no other group.
 ///
 /// Confined to the API loop.
 final class PrerequisiteResponder {
-    typealias Inspect = @Sendable ([Prerequisite]) -> [PrerequisiteQuery.Problem?]
+    typealias Inspect = @Sendable ([RehearsedLaunch]) -> [[PrerequisiteQuery.Problem]?]
 
-    /// The maximum number of groups in one query, and of groups that hang.
-    private static let maxGroupCount = 64
+    /// The user of some launches, and the first two names of each of their paths.
+    private struct Group: Hashable {
+        var user: String?
+        var places: Set<[Substring]> = []
+    }
+
+    /// The maximum number of groups that hang.
+    private static let maxHungCount = 64
+    /// The number of runners that work at once.
+    private static let laneCount = 4
 
     private let pool: BlockingWorkPool
     private let loop: any EventLoop
     private let timeout: TimeAmount
+    private let passLifetime: TimeAmount
     /// The number of threads that have outlived their query, by group.
-    private var hungGroups: [String: Int] = [:]
+    private var hungGroups: [Group: Int] = [:]
+    /// When the pass of each launch expires.
+    private var passes: [RehearsedLaunch: NIODeadline] = [:]
+    private var nextSweep = NIODeadline.distantPast
+    private var startCount = 0
 
     /// Creates a responder that answers every query within `timeout`.
-    init(pool: BlockingWorkPool, loop: any EventLoop, timeout: TimeAmount = .seconds(2)) {
+    init(
+        pool: BlockingWorkPool, loop: any EventLoop, timeout: TimeAmount = .seconds(2),
+        passLifetime: TimeAmount = .minutes(10)
+    ) {
         self.pool = pool
         self.loop = loop
         self.timeout = timeout
+        self.passLifetime = passLifetime
     }
 
-    /// Checks prerequisites with `inspect`, and calls `completion` once.
+    /// Rehearses the launches of a query with `inspect`, and calls `completion` once.
     func answer(
-        _ query: [Prerequisite], using inspect: @escaping Inspect,
+        _ query: PrerequisiteQuery, using inspect: @escaping Inspect,
         _ completion: @escaping (PrerequisiteQuery.Answer) -> Void
     ) {
-        let all = Self.groups(of: query)
-        let groups = all.filter {
-            self.hungGroups[$0.key] == nil && self.hungGroups.count < Self.maxGroupCount
+        let now = NIODeadline.now()
+        self.dropExpiredPasses(at: now)
+        var answer = PrerequisiteQuery.Answer()
+        var groups: [Group: [Int]] = [:]
+        for (index, launch) in query.launches.enumerated() {
+            if query.acceptsRecentPass, now < self.passes[launch] ?? .distantPast {
+                answer.verdicts[index] = []
+            } else if self.hungGroups.count < Self.maxHungCount {
+                let group = Self.group(of: launch)
+                if self.hungGroups[group] == nil { groups[group, default: []].append(index) }
+            }
         }
-        var answer = PrerequisiteQuery.Answer(isComplete: groups.count == all.count)
         guard !groups.isEmpty else { return completion(answer) }
-        var (pending, hasTimedOut) = (Set(groups.keys), false)
+        var pending = Set(groups.keys)
+        var hasTimedOut = false
         let timer = self.loop.assumeIsolated().scheduleTask(in: self.timeout) {
             hasTimedOut = true
-            answer.isComplete = false
-            for name in pending { self.hungGroups[name, default: 0] += 1 }
+            for group in pending { self.hungGroups[group, default: 0] += 1 }
             completion(answer)
         }
-        for (name, indices) in groups {
-            let prerequisites = indices.map { query[$0] }
-            self.pool.run(in: .prerequisites, timeout: nil) {
-                inspect(prerequisites)
-            } then: { problems in
+        for (group, indices) in groups {
+            let launches = indices.map { query.launches[$0] }
+            self.startCount = (self.startCount + 1) % Self.laneCount
+            self.pool.run(in: .rehearsals(self.startCount), timeout: nil) {
+                inspect(launches)
+            } then: { verdicts in
+                for (index, problems) in zip(indices, verdicts ?? []) {
+                    answer.verdicts[index] = problems
+                    self.note(
+                        problems, of: query.launches[index], keepsPass: query.acceptsRecentPass)
+                }
                 guard !hasTimedOut else {
-                    let count = self.hungGroups[name, default: 1] - 1
-                    self.hungGroups[name] = count > 0 ? count : nil
+                    let count = self.hungGroups[group, default: 1] - 1
+                    self.hungGroups[group] = count > 0 ? count : nil
                     return
                 }
-                for (index, problem) in zip(indices, problems ?? []) {
-                    answer.problems[index] = problem
-                }
-                pending.remove(name)
+                pending.remove(group)
                 guard pending.isEmpty else { return }
                 timer.cancel()
                 completion(answer)
@@ -66,29 +95,26 @@ final class PrerequisiteResponder {
         }
     }
 
-    /// Groups the indices of prerequisites by the first two names of their paths, or by fewer names
-    /// if there would be too many groups.
-    private static func groups(of query: [Prerequisite]) -> [String: [Int]] {
-        let paths = query.map { Self.path(of: $0).split(separator: "/", maxSplits: 2) }
-        for depth in [2, 1] {
-            let groups = Dictionary(grouping: query.indices) {
-                paths[$0].prefix(depth).joined(separator: "/")
-            }
-            if groups.count <= Self.maxGroupCount { return groups }
+    /// Notes a verdict, of which only the passes of defined jobs are kept, because their number is bounded.
+    private func note(
+        _ problems: [PrerequisiteQuery.Problem]?, of launch: RehearsedLaunch, keepsPass: Bool
+    ) {
+        guard let problems else { return }
+        if !problems.isEmpty {
+            self.passes[launch] = nil
+        } else if keepsPass {
+            self.passes[launch] = .now() + self.passLifetime
         }
-        return ["": Array(query.indices)]
     }
 
-    /// Returns a path on the file system that a check is most likely to block on.
-    private static func path(of prerequisite: Prerequisite) -> String {
-        switch prerequisite {
-        case .user, .group, .account: "/etc/passwd"
-        case .variable, .controller: "/sys"
-        case .directory(let path), .scriptProgram(let path), .file(let path), .sharedFile(let path):
-            path
-        case .networkState(let name): "/var/lib/" + name
-        case .program(let name, let searchPath, let directory):
-            name.hasPrefix("/") ? name : directory ?? searchPath ?? "/usr/bin"
-        }
+    private func dropExpiredPasses(at now: NIODeadline) {
+        guard now >= self.nextSweep else { return }
+        self.passes = self.passes.filter { now < $0.value }
+        self.nextSweep = now + self.passLifetime
+    }
+
+    private static func group(of launch: RehearsedLaunch) -> Group {
+        let places = launch.paths.map { Array($0.split(separator: "/").prefix(2)) }
+        return Group(user: launch.spec?.user, places: Set(places))
     }
 }

@@ -7,10 +7,10 @@ import HoldfastServer
 import HoldfastSpec
 import NIOCore
 
-/// Asks the eligible hosts whether they have the programs, users and directories of jobs.
+/// Asks the eligible hosts to rehearse the launches of jobs (G34).
 ///
 /// Hosts are asked only on behalf of a client, so an idle cluster does no work and sends nothing.
-/// Each host gets every distinct prerequisite once, one page at a time.
+/// Each host gets every distinct launch once, one page at a time.
 ///
 /// Confined to the API loop.
 final class PrerequisiteService {
@@ -22,6 +22,7 @@ final class PrerequisiteService {
         var survey = PrerequisiteSurvey([], hosts: [])
         var pendingHosts: Set<HostName> = []
         var isFinished = false
+        var acceptsRecentPasses = false
         var waiters: [() -> Void] = []
     }
 
@@ -31,8 +32,6 @@ final class PrerequisiteService {
     private static let pageTimeout = Duration.seconds(3)
     /// How long the answers of a round stand in for those that the next round still awaits.
     private static let answerLifetime = TimeAmount.seconds(60)
-    /// The maximum time for which a finished round answers further requests.
-    private static let maxReuse = TimeAmount.seconds(10)
 
     private let context: APIServiceContext
     private let policy: HostJobLaunchPolicy
@@ -49,20 +48,21 @@ final class PrerequisiteService {
 
     /// Checks jobs that need not be defined, and calls `completion` after at most `timeout`.
     func check(
-        _ jobs: [(Key, JobSpec)], within timeout: Duration,
+        _ jobs: [(Key, JobSpec)], within timeout: Duration, onlyHere: Bool = false,
         _ completion: @escaping (PrerequisiteSurvey) -> Void
     ) {
         let round = Round()
         self.wait(for: round, until: round.start + .nanoseconds(timeout.wholeNanoseconds)) {
             completion(round.survey)
         }
-        self.context.refreshAll { _ in self.start(round, jobs: { jobs }) }
+        let plan = { self.start(round, onlyHere: onlyHere) { jobs } }
+        if onlyHere { plan() } else { self.context.refreshAll { _ in plan() } }
     }
 
     /// Checks the cluster's jobs, and calls `completion` after at most `statusTimeout`.
     ///
     /// Every user can cause this work. Requests therefore share one round at a time, and a round is
-    /// reused for four times as long as it took.
+    /// reused for four times as long as it took. The hosts do not repeat a recent pass.
     func checkDefinedJobs(_ completion: @escaping (PrerequisiteSurvey) -> Void) {
         let round = self.reusableRound ?? self.startRoundOverDefinedJobs()
         self.wait(for: round, until: round.start + Self.statusTimeout) {
@@ -72,10 +72,7 @@ final class PrerequisiteService {
             guard !round.pendingHosts.isEmpty else { return completion(previous.survey) }
             var survey = round.survey
             for host in round.pendingHosts where previous.survey.questions[host] != nil {
-                survey.problems[host] = previous.survey.problems[host]
-                if !previous.survey.uncheckedHosts.contains(host) {
-                    survey.uncheckedHosts.remove(host)
-                }
+                survey.adoptAnswers(of: host, from: previous.survey)
             }
             completion(survey)
         }
@@ -91,12 +88,13 @@ final class PrerequisiteService {
 
     private var reusableRound: Round? {
         guard let round = self.rounds.current else { return nil }
-        let reuse = min((round.lastAnswer - round.start) * 4, Self.maxReuse)
+        let reuse = (round.lastAnswer - round.start) * 4
         return !round.isFinished || .now() < round.lastAnswer + reuse ? round : nil
     }
 
     private func startRoundOverDefinedJobs() -> Round {
         let round = Round()
+        round.acceptsRecentPasses = true
         self.rounds = (round, self.rounds.current)
         self.context.refreshAll { _ in
             let keys = self.node.cache.keys
@@ -106,7 +104,7 @@ final class PrerequisiteService {
                         cached.record.idleReason != .finished,
                         !ReservedKeyPrefixes.isReserved(key.text)
                     else { return nil }
-                    return (key, job.spec)
+                    return (key, cached.record.withUsedState(job.spec))
                 }
                 .sorted { $0.0 < $1.0 }
             }
@@ -128,16 +126,18 @@ final class PrerequisiteService {
     }
 
     private func start(
-        _ round: Round, jobs: @escaping @Sendable () -> [(Key, JobSpec)]
+        _ round: Round, onlyHere: Bool = false, jobs: @escaping @Sendable () -> [(Key, JobSpec)]
     ) {
         let cache = self.node.cache
         let now = NodeDriver.now()
+        let host = self.node.host
         let hosts = cache.candidates(at: now).filter {
-            $0.host == cache.host || !cache.isUnreachable($0.host, at: now)
+            $0.host == host || !cache.isUnreachable($0.host, at: now)
         }
-        round.survey.uncheckedHosts = Set(hosts.map(\.host))
+        round.survey.uncheckedHosts = onlyHere ? [host] : Set(hosts.map(\.host))
         self.node.blocking.run(in: .prerequisiteSurveys, timeout: nil) {
-            PrerequisiteSurvey(jobs(), hosts: hosts)
+            onlyHere
+                ? PrerequisiteSurvey(jobs(), on: host) : PrerequisiteSurvey(jobs(), hosts: hosts)
         } then: { survey in
             round.survey = survey ?? round.survey
             round.lastAnswer = .now()
@@ -150,18 +150,19 @@ final class PrerequisiteService {
     }
 
     private func ask(
-        _ host: HostName, _ remaining: ArraySlice<Prerequisite>, in round: Round,
+        _ host: HostName, _ remaining: ArraySlice<RehearsedLaunch>, in round: Round,
         isComplete: Bool = true
     ) {
-        let query = PrerequisiteQuery(firstOf: remaining)
-        let page = query.prerequisites
+        var query = PrerequisiteQuery(firstOf: remaining)
+        query.acceptsRecentPass = round.acceptsRecentPasses
+        let page = query.launches
         self.send(query, to: host) { answer in
             if let answer {
                 round.lastAnswer = .now()
-                for (index, problem) in answer.problems where page.indices.contains(index) {
-                    round.survey.problems[host, default: [:]][page[index]] = problem
+                for (index, problems) in answer.verdicts where page.indices.contains(index) {
+                    round.survey.record(problems, of: page[index], on: host)
                 }
-                let isComplete = isComplete && answer.isComplete
+                let isComplete = isComplete && answer.verdicts.count == page.count
                 let count = round.survey.problems[host]?.count ?? 0
                 if page.count < remaining.count, count < PrerequisiteSurvey.maxProblemCount {
                     return self.ask(
@@ -198,11 +199,14 @@ final class PrerequisiteService {
     private func answer(
         _ query: PrerequisiteQuery, _ completion: @escaping (PrerequisiteQuery.Answer) -> Void
     ) {
+        guard let channel = self.node.guardChannel, channel.rehearses else {
+            return completion(.init())
+        }
         let health = self.node.cache.health
         let inspector = PrerequisiteInspector(
-            policy: self.policy, guardProcessID: self.node.guardProcessID,
-            containment: health.status.containment)
-        self.responder.answer(
-            query.prerequisites, using: { inspector.problems(with: $0) }, completion)
+            host: self.node.host, policy: self.policy, guardProcessID: channel.processID,
+            containment: health.status.containment
+        ) { channel.rehearse($0) }
+        self.responder.answer(query, using: { inspector.problems(with: $0) }, completion)
     }
 }

@@ -4,39 +4,39 @@ import HoldfastRecords
 import HoldfastServer
 import HoldfastSpec
 
-/// The prerequisites of a set of jobs, the hosts that need them, and those hosts' answers so far.
+/// The launches of a set of jobs, the hosts that may perform them, and those hosts' answers so far.
 struct PrerequisiteSurvey: Sendable {
     typealias Problem = PrerequisiteQuery.Problem
 
-    /// The properties of a job that decide how a missing prerequisite is reported.
+    /// The properties of a job that decide how a problem of its launch is reported.
     private struct Consumer: Hashable {
-        var field: JobField
         var placement: Int
         var user: String?
     }
 
     /// The jobs that have the same problem on the same hosts.
     private struct Finding: Hashable {
-        var prerequisite: Prerequisite
         var problem: Problem
-        var field: JobField
         var hosts: [HostName]
     }
 
-    /// The maximum number of problems of one host, and of findings in a report.
+    /// The maximum number of launches with problems on one host, and of findings in a report.
     static let maxProblemCount = 1000
     private static let maxListedJobs = 20
 
-    /// The distinct prerequisites of the jobs that each host is eligible for.
-    private(set) var questions: [HostName: [Prerequisite]] = [:]
-    var problems: [HostName: [Prerequisite: Problem]] = [:]
+    /// The distinct launches of the jobs that each host is eligible for.
+    private(set) var questions: [HostName: [RehearsedLaunch]] = [:]
+    /// The launches that have problems.
+    private(set) var problems: [HostName: [RehearsedLaunch: [Problem]]] = [:]
     var uncheckedHosts: Set<HostName> = []
-    private let hosts: [PlacementOrder.Candidate]
-    private var keys: [Key] = []
-    /// The jobs that need each prerequisite, as ascending indices of `keys`.
-    private var consumers: [Prerequisite: [Consumer: [Int]]] = [:]
+    /// The key, the launch and the index in `placements` of each job.
+    private var jobs: [(key: Key, launch: RehearsedLaunch, placement: Int)] = []
+    /// The jobs that have each launch, as ascending indices of `jobs`.
+    private var consumers: [RehearsedLaunch: [Consumer: [Int]]] = [:]
     /// The eligible hosts for each distinct set of required labels.
     private var placements: [Set<HostName>] = []
+    /// The placements in which each launch has no problem on some host.
+    private var passes: [RehearsedLaunch: Set<Int>] = [:]
     /// The hosts that have a job's labels, but cannot have its floating address.
     private var addressFindings: [MissingPrerequisite] = []
 
@@ -44,9 +44,8 @@ struct PrerequisiteSurvey: Sendable {
     ///
     /// It takes time linear in the number of jobs, so it must not run on an event loop.
     init(_ jobs: [(Key, JobSpec)], hosts: [PlacementOrder.Candidate]) {
-        self.hosts = hosts
         var indices: [Placement: Int] = [:]
-        var needs: [Set<Prerequisite>] = []
+        var needs: [Set<RehearsedLaunch>] = []
         for (number, (key, job)) in jobs.enumerated() {
             var placement = Placement(require: job.placement.require)
             if !job.placement.addresses.isEmpty,
@@ -64,12 +63,10 @@ struct PrerequisiteSurvey: Sendable {
                 let eligible = hosts.filter { PlacementOrder.isEligible($0, job.placement) }
                 self.placements.append(Set(eligible.map(\.host)))
             }
-            self.keys.append(key)
-            for use in job.prerequisites {
-                needs[index].insert(use.prerequisite)
-                let consumer = Consumer(field: use.field, placement: index, user: job.user)
-                self.consumers[use.prerequisite, default: [:]][consumer, default: []].append(number)
-            }
+            let launch = needs[index].insert(RehearsedLaunch(job)).memberAfterInsert
+            self.jobs.append((key, launch, index))
+            let consumer = Consumer(placement: index, user: job.user)
+            self.consumers[launch, default: [:]][consumer, default: []].append(number)
         }
         // Hosts that are eligible for the same jobs share one list.
         let groups = Dictionary(grouping: hosts.map(\.host)) { host in
@@ -80,6 +77,16 @@ struct PrerequisiteSurvey: Sendable {
             for host in hosts { self.questions[host] = list }
         }
         self.uncheckedHosts = Set(self.questions.keys)
+    }
+
+    /// Creates a survey of one host, whether or not it is eligible.
+    init(_ jobs: [(Key, JobSpec)], on host: HostName) {
+        let unrestricted = jobs.map { key, spec in
+            var spec = spec
+            spec.placement = Placement()
+            return (key, spec)
+        }
+        self.init(unrestricted, hosts: [.init(host: host, labels: [])])
     }
 
     private static func findings(
@@ -101,42 +108,61 @@ struct PrerequisiteSurvey: Sendable {
         }.sorted { $0.text < $1.text }
     }
 
-    /// Returns a problem if every eligible host that has answered lacks one of these prerequisites of a job.
-    func commonProblem(with prerequisites: [Prerequisite], of job: JobSpec) -> String? {
-        let problems = self.hosts.filter { PlacementOrder.isEligible($0, job.placement) }.map {
-            candidate in
-            let found = self.problems[candidate.host] ?? [:]
-            return (
-                host: candidate.host, text: prerequisites.lazy.compactMap { found[$0]?.text }.first
-            )
-        }.filter { $0.text != nil || !self.uncheckedHosts.contains($0.host) }
-        return problems.allSatisfy { $0.text != nil } ? problems.first?.text : nil
-    }
-
-    private static func list(_ names: [String], of total: Int, showing limit: Int) -> String {
+    static func list(_ names: [String], of total: Int, showing limit: Int) -> String {
         names.prefix(limit).joined(separator: ", ")
             + (total > limit ? " and \(total - limit) more" : "")
     }
 
+    mutating func record(_ problems: [Problem], of launch: RehearsedLaunch, on host: HostName) {
+        guard problems.isEmpty else { return self.problems[host, default: [:]][launch] = problems }
+        for consumer in (self.consumers[launch] ?? [:]).keys
+        where self.placements[consumer.placement].contains(host) {
+            self.passes[launch, default: []].insert(consumer.placement)
+        }
+    }
+
+    /// Reports a host's answers to an earlier survey in place of those that are still awaited.
+    mutating func adoptAnswers(of host: HostName, from earlier: PrerequisiteSurvey) {
+        self.problems[host] = earlier.problems[host]
+        if !earlier.uncheckedHosts.contains(host) { self.uncheckedHosts.remove(host) }
+    }
+
+    /// Returns the problems of the job with this index on each eligible host that has reported any.
+    func problems(ofJob index: Int) -> [(host: HostName, problems: [Problem])] {
+        guard self.jobs.indices.contains(index) else { return [] }
+        let job = self.jobs[index]
+        return self.problems.keys.filter(self.placements[job.placement].contains).sorted()
+            .compactMap { host in self.problems[host]?[job.launch].map { (host, $0) } }
+    }
+
+    /// Returns a problem of the job with this index, if each eligible host that has answered has such a one.
+    func commonProblem(ofJob index: Int, where matches: (Problem) -> Bool) -> Problem? {
+        guard self.jobs.indices.contains(index) else { return nil }
+        let job = self.jobs[index]
+        guard self.passes[job.launch]?.contains(job.placement) != true else { return nil }
+        let found = self.problems(ofJob: index).map { $0.problems.first(where: matches) }
+        return found.contains(nil) ? nil : found.first ?? nil
+    }
+
     /// Returns the findings, with the details that `redaction` permits, or all if it is `nil`.
     func report(for redaction: RedactionPolicy?) -> PrerequisiteReport {
-        var hostsByProblem: [Prerequisite: [Problem: [HostName]]] = [:]
-        for (host, problems) in self.problems {
-            for (prerequisite, problem) in problems {
-                hostsByProblem[prerequisite, default: [:]][problem, default: []].append(host)
+        var hostsByProblem: [RehearsedLaunch: [Problem: [HostName]]] = [:]
+        for (host, launches) in self.problems {
+            for (launch, problems) in launches {
+                for problem in Set(problems) {
+                    hostsByProblem[launch, default: [:]][problem, default: []].append(host)
+                }
             }
         }
         var findings: [Finding: (jobs: [Int], count: Int, isRedacted: Bool)] = [:]
-        for (prerequisite, problems) in hostsByProblem {
-            for (consumer, jobs) in self.consumers[prerequisite] ?? [:] {
+        for (launch, problems) in hostsByProblem {
+            for (consumer, jobs) in self.consumers[launch] ?? [:] {
                 let isRedacted = redaction.map { !$0.seesSecrets && !$0.owns(jobOf: consumer.user) }
                 for (problem, lacking) in problems {
                     let hosts = lacking.filter(self.placements[consumer.placement].contains)
                         .sorted()
                     guard !hosts.isEmpty else { continue }
-                    let finding = Finding(
-                        prerequisite: prerequisite, problem: problem, field: consumer.field,
-                        hosts: hosts)
+                    let finding = Finding(problem: problem, hosts: hosts)
                     var found = findings[finding] ?? ([], 0, false)
                     let first = (found.jobs + jobs.prefix(Self.maxListedJobs)).sorted()
                     found.jobs = Array(first.prefix(Self.maxListedJobs))
@@ -149,64 +175,15 @@ struct PrerequisiteSurvey: Sendable {
         var report = PrerequisiteReport()
         report.uncheckedHosts = self.uncheckedHosts.sorted().map(\.text)
         report.missing = findings.sorted {
-            ($0.value.jobs[0], $0.key.problem.text, $0.key.field.rawValue)
-                < ($1.value.jobs[0], $1.key.problem.text, $1.key.field.rawValue)
+            ($0.value.jobs[0], $0.key.problem.text, $0.key.problem.field.rawValue)
+                < ($1.value.jobs[0], $1.key.problem.text, $1.key.problem.field.rawValue)
         }
         .prefix(Self.maxProblemCount).map { finding, found in
-            Self.describe(
-                finding, jobs: found.jobs.map { self.keys[$0].text }, count: found.count,
-                isRedacted: found.isRedacted)
+            MissingPrerequisite(
+                finding.problem, on: finding.hosts, jobs: found.jobs.map { self.jobs[$0].key.text },
+                count: found.count, isRedacted: found.isRedacted)
         }
         report.missing += self.addressFindings
         return report
-    }
-
-    private static func describe(
-        _ finding: Finding, jobs: [String], count: Int, isRedacted: Bool
-    ) -> MissingPrerequisite {
-        let names = finding.hosts.map(\.text)
-        let hosts = Self.list(names, of: names.count, showing: 5)
-        let subject =
-            (count == 1 ? "job " : "jobs ")
-            + Self.list(jobs.map { "'\($0)'" }, of: count, showing: 3)
-        let optionalFields: [JobField] = [.onFailure, .onRecovery, .reload, .stop]
-        let effect =
-            optionalFields.contains(finding.field)
-            ? "cannot use '\(finding.field.rawValue)'" : "cannot run"
-        let (noun, remedy) = Self.advice(for: finding)
-        var cause = finding.problem.text
-        if [.preStart, .ready, .health, .envFile, .capabilities].contains(finding.field) {
-            cause = "\(finding.field.rawValue): \(cause)"
-        }
-        var hint = "\(remedy) on \(hosts), or restrict the job to other hosts with 'hosts.require'"
-        if isRedacted, let noun {
-            cause =
-                "\(noun) in '\(finding.field.rawValue)' is "
-                + (finding.problem.isForbidden ? "not allowed" : "missing or unusable")
-            hint = "run 'holdfast status' as root for the details"
-        }
-        return MissingPrerequisite(
-            jobs: jobs, jobCount: count, hosts: names, field: finding.field.rawValue,
-            text: "\(subject) \(effect) on \(hosts): \(cause)", hint: hint)
-    }
-
-    /// Returns the remedy for a finding, and a noun that replaces its text if that is sensitive.
-    private static func advice(for finding: Finding) -> (noun: String?, remedy: String) {
-        let advice: (noun: String?, remedy: String) =
-            switch finding.prerequisite {
-            case .user, .account: (nil, "create the user")
-            case .group: (nil, "create the group")
-            case .variable: ("a variable", "allow the variable")
-            case .directory: (nil, "create or mount the directory")
-            case .program("podman", _, _): (nil, "install Podman")
-            case .program, .scriptProgram: ("the program", "install the program")
-            case .file where finding.field != .envFile: ("a volume", "create or mount the volume")
-            case .file: ("a file", "create the file")
-            case .sharedFile: (nil, "give the job its own 'user'")
-            case .networkState: (nil, "mount a network file system there")
-            case .controller:
-                (nil, "enable the controller for the guard's cgroup ('Delegate=yes' in systemd)")
-            }
-        return finding.problem.isForbidden ? (advice.noun, "change the host configuration") : advice
     }
 }

@@ -92,8 +92,7 @@ extension APIServiceContext {
         for (key, job) in jobs {
             guard let setting = job.newestSetting else { continue }
             return self.upgradeFailure(
-                "cannot apply job '\(key)'", feature: setting,
-                until: "leave the setting out until then")
+                "cannot apply job '\(key)'", feature: setting.name, until: setting.alternative)
         }
         return nil
     }

@@ -1,12 +1,16 @@
 import ArgumentParser
 import HoldfastCore
 import HoldfastLinux
+import HoldfastSpec
 import HoldfastTrust
 
 /// The entry point of `holdfastd`.
 package enum AgentProgram {
     package static func main() {
         CurrentProcess.reportCrashes(withinMilliseconds: 500)
+        if CommandLine.arguments.dropFirst() == [PrerequisiteQuery.agentOption] {
+            HoldfastDaemonCommand.exit(withError: ExitCode(CallerRehearsal.run()))
+        }
         CryptoLibrary.initialize()
         HoldfastDaemonCommand.main()
     }

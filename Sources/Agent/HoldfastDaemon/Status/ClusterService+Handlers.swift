@@ -42,13 +42,23 @@ extension ClusterService {
             }
         }
         router.handle(.checkPrerequisites) { request in
-            request.decode(inBackground: true) {
-                try JobService.jobs(in: $0)
+            let role = request.role
+            request.decode(inBackground: true) { body in
+                var jobs = try JobService.jobs(in: body)
+                for index in jobs.indices { jobs[index].1.role = role }
+                return jobs
             } then: { jobs in
-                self.context.refreshAll { _ in
-                    prerequisites.check(jobs, within: request[.wait] ?? .seconds(30)) { survey in
-                        request.reply(.success(survey.report(for: nil)))
-                    }
+                let check = {
+                    prerequisites.check(
+                        self.node.cache.asLaunched(jobs), within: request[.wait] ?? .seconds(30),
+                        onlyHere: request[.onlyThisHost]
+                    ) { request.reply(.success($0.report(for: nil))) }
+                }
+                // A host can rehearse before it has a cluster.
+                if request[.onlyThisHost] {
+                    check()
+                } else {
+                    self.context.refreshAll { _ in check() }
                 }
             }
         }

@@ -5,6 +5,7 @@ import HoldfastNode
 import HoldfastPaxos
 import HoldfastRecords
 import HoldfastSessions
+import HoldfastSpec
 import HoldfastTrust
 
 /// Serves the API requests for the host list, the cluster status and events.
@@ -240,6 +241,7 @@ final class ClusterService {
             document.deployments = cache.deployments.rows.filter(\.isOpen).map(
                 { DeploymentDocument($0, self.node.cache) })
             document.mixedPools = pools.map(\.text)
+            warn(.jobs, Self.kindWarnings(cache, at: time))
             let failed = cache.failedDeployments(at: time).filter { !$0.isOpen }
             warn(.jobs, failed.suffix(Self.maxFailureWarnings).map(\.summary))
             warn(
@@ -292,6 +294,18 @@ final class ClusterService {
         return Self.limited(blocked, "could not start again; run 'holdfast ps'") {
             "job '\($0)' \($1.obstacleText)"
         }
+    }
+
+    /// Returns warnings about the jobs that may be of another kind than their users have meant (C45).
+    private static func kindWarnings(_ cache: ClusterCache, at time: WallTime) -> [String] {
+        let open = cache.openKinds.map { ($0.key, $0) }
+        let loops = cache.keys.compactMap { key, cached in
+            cached.record.isLooping(at: time) ? (key, ()) : nil
+        }
+        return Self.limited(open, "may need a 'type'") { "\($1.problem); \($1.remedy)" }
+            + Self.limited(loops, "may end at once and start again") { key, _ in
+                "job '\(key)' ends at once and is started again; \(KeyRecord.loopRemedy)"
+            }
     }
 
     private static func warnings(about failures: [(Key, RunOutcome)]) -> [String] {

@@ -23,8 +23,8 @@ final class BlockingWorkPool {
         case hostName
         /// The lane for measuring the processor and memory use of runs.
         case usage
-        /// The lane for checking the users and paths that jobs need on this host.
-        case prerequisites
+        /// One of the lanes for rehearsing launches on this host.
+        case rehearsals(Int)
         /// The lane for collecting the prerequisites of many jobs, which never blocks.
         case prerequisiteSurveys
 
@@ -34,7 +34,7 @@ final class BlockingWorkPool {
         fileprivate var isUnprivileged: Bool {
             switch self {
             case .requests(let user), .commands(let user): user != 0 && user != getuid()
-            case .boundProcesses, .timeZones, .hostName, .usage, .prerequisites,
+            case .boundProcesses, .timeZones, .hostName, .usage, .rehearsals,
                 .prerequisiteSurveys:
                 false
             }

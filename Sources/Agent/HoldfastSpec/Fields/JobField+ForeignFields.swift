@@ -24,9 +24,6 @@ extension JobField {
             "Holdfast always stops all processes of a job"),
         "execreload exec_reload reloadsignal": .synonymFor("reload"),
         "pidfile": .synonymFor("pid_file"),
-        "type": .notApplicable(
-            "for Type=notify, set 'ready: notify'; for Type=forking, set 'pid_file'; for "
-                + "Type=oneshot, set 'restart: never'"),
         "readiness readinessprobe startupprobe": .synonymFor("ready"),
         "startsecs": .synonymFor("ready: {after: …}"),
         "timeoutstartsec start_timeout start_period": .synonymFor("ready: {timeout: …}"),

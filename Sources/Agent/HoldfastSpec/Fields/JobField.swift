@@ -5,8 +5,9 @@ internal import HoldfastRecords
 ///
 /// The raw value is the field's name in a jobs file. `codec` defines how each field is parsed,
 /// validated, merged and serialized.
-package enum JobField: String, Hashable, Sendable, CaseIterable {
+package enum JobField: String, Codable, Hashable, Sendable, CaseIterable {
     case description
+    case type
     case command
     case shell
     case container
@@ -60,6 +61,7 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
     var codec: JobFieldCodec {
         switch self {
         case .description: .summary
+        case .type: .type
         case .command: .command
         case .shell: .shell
         case .container: .container
@@ -122,6 +124,7 @@ package enum JobField: String, Hashable, Sendable, CaseIterable {
     static let rejectedFields = Self.commonMistakes.merging(Self.foreignFields) { own, _ in own }
 
     private static let commonMistakes: [String: YAMLFieldRejection] = [
+        "set": .notApplicable("'set' belongs at the top level of the jobs file"),
         "policy": .belongs(under: "restart"), "delay": .belongs(under: "restart"),
         "max_delay": .belongs(under: "restart"),
         "signal": .belongs(under: "stop"), "grace": .belongs(under: "stop"),

@@ -13,7 +13,7 @@ extension JobFieldCodec {
     static let disallowedInQueues: [JobField] = [
         .number, .port, .socket, .start, .schedule, .restart, .expect, .alertAfter,
         .reload, .pidFile, .dependsOn, .runtimeDirectory, .clusterAlerts, .extraPorts, .address,
-        .maxInstances,
+        .maxInstances, .type,
     ]
 
     static var queue: Self {

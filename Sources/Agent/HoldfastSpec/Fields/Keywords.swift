@@ -12,6 +12,15 @@ extension StartMode {
     }
 }
 
+extension JobType {
+    var keyword: String {
+        switch self {
+        case .service: "service"
+        case .once: "once"
+        }
+    }
+}
+
 extension RestartPolicy.Condition {
     var keyword: String {
         switch self {

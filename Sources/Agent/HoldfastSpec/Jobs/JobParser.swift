@@ -154,6 +154,7 @@ struct JobParser {
         self.checkContainer(at: position, &diagnostics)
         spec.moveCommandIntoContainer()
         self.finishProbes(of: &spec, &diagnostics)
+        self.settleType(of: &spec, &diagnostics)
         self.checkSocketPath(at: position, &diagnostics)
         guard diagnostics.count == initialErrorCount else { return nil }
         if isTemplate {
@@ -171,7 +172,7 @@ struct JobParser {
         if spec.schedule == nil || spec.dependencies.isEmpty {
             spec.placement.companion = .automatic
         }
-        if spec.kind == .oneTime { spec.restart.limit = nil }
+        if spec.kind == .oneTime, spec.restart.condition == .never { spec.restart.limit = nil }
         spec = self.fillingInDefaults(of: spec)
         // A proposer applies the same check (P1). It also covers fields that have no individual
         // limit.

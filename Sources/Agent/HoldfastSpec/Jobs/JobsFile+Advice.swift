@@ -13,8 +13,6 @@ extension JobsFile {
     /// Unlike `warnings`, they are not repeated by every `apply`.
     package var advice: [Diagnostic] {
         var notes: Set<Diagnostic> = []
-        // These jobs may be services that only lack a readiness check.
-        let ambiguous = Set(self.jobs.filter { $0.spec.kind == .untilSuccess }.map(\.key))
         var sequenceUsers: [IDSequenceName: [Key]] = [:]
         for job in self.jobs {
             func add(_ field: JobField, _ message: String) {
@@ -58,12 +56,6 @@ extension JobsFile {
                     .env,
                     "\(quoted(variable.name)) looks like a secret, and 'env' is stored "
                         + "unencrypted on every voter and in backups; move it to an 'env_file'")
-            }
-            for other in spec.dependencies where ambiguous.contains(other) {
-                add(
-                    .dependsOn,
-                    "\(quoted(job.key.text)) waits until \(quoted(other.text)) has exited "
-                        + "successfully; if that job is a service, give it 'ready'")
             }
         }
         return notes.sorted()

@@ -47,15 +47,26 @@ extension JobsFile {
         }
     }
 
-    /// The errors of the jobs that do not say which of their dependencies they run beside.
-    package var chainErrors: [LocatedHazard] {
-        let chains = Dictionary(self.dependencyGraph.ambiguousChains.map { ($0.key, $0) }) { $1 }
-        return self.jobs.compactMap { job in
-            chains[job.key].map {
+    /// The errors of the dependencies that could mean two things.
+    ///
+    /// The cluster reports the same errors for the jobs that change.
+    package var dependencyErrors: [LocatedHazard] {
+        let dependents = self.jobs.filter { !$0.spec.dependencies.isEmpty }
+        guard !dependents.isEmpty else { return [] }
+        let jobs = Dictionary(self.jobs.map { ($0.key, $0) }) { $1 }
+        let chains = self.dependencyGraph.ambiguousChains.map {
+            JobHazard(key: $0.key, field: .dependsOn, problem: $0.reason, remedy: $0.remedy)
+        }
+        let kinds = dependents.flatMap { job in
+            job.spec.dependencies.compactMap { jobs[$0] }.compactMap {
+                JobHazard.openKind(of: (job.key, job.spec), dependingOn: ($0.key, $0.spec))
+            }
+        }
+        var seen: Set<Key> = []
+        return (chains + kinds.filter { seen.insert($0.key).inserted }).compactMap { hazard in
+            jobs[hazard.key].map {
                 LocatedHazard(
-                    hazard: JobHazard(
-                        key: job.key, field: .dependsOn, problem: $0.reason, remedy: $0.remedy),
-                    file: job.file, position: job.sourcePosition(of: .dependsOn))
+                    hazard: hazard, file: $0.file, position: $0.sourcePosition(of: hazard.field))
             }
         }
     }

@@ -21,6 +21,7 @@ extension JobsFile {
                 let part = try Self.parse(bytes: file.bytes, file: file.name)
                 merged.jobs += part.jobs
                 merged.warnings += part.warnings
+                merged.sets.merge(part.sets) { $1 }
                 merged.countedTemplates.merge(part.countedTemplates) { $1 }
             } catch {
                 errors += error.errors

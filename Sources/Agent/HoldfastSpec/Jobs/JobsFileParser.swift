@@ -24,6 +24,7 @@ struct JobsFileParser {
     private(set) var jobs: [JobsFile.Definition] = []
     private(set) var warnings: [Diagnostic] = []
     private(set) var countedTemplates: [Key: String] = [:]
+    private(set) var set: String?
     private var addresses: [[UInt8]: Key] = [:]
     private var seenWarnings: Set<Diagnostic> = []
     private var defaults: InheritedBlock?
@@ -52,8 +53,14 @@ struct JobsFileParser {
         }
         let table = YAMLFieldTable(
             root, of: "a jobs file",
-            known: ["version", "defaults", "jobs", "queues", "cluster_alerts"], &diagnostics)
+            known: ["version", "set", "defaults", "jobs", "queues", "cluster_alerts"], &diagnostics)
         guard Self.checkVersion(table["version"], root: root, &diagnostics) else { return }
+        if let name = table["set"].flatMap({ diagnostics.parseString($0, of: "set") }) {
+            self.set = name.value
+            if let why = JobRevisionInfo.validationError(forChosenSet: name.value) {
+                diagnostics.report(name.position, why)
+            }
+        }
         if let node = table["defaults"] {
             var job = JobParser(node, of: "defaults", &diagnostics)
             job.isDefaults = true

@@ -37,8 +37,9 @@ extension AnyEndpoint {
     // The client chooses the paths, so it needs the same rights as for running the jobs.
     package static let checkPrerequisites = Endpoint(
         .post, "/v1/prerequisites", permission: .write,
-        summary: "Check that the eligible hosts have what these jobs need. Nothing is changed.",
-        parameters: [.wait], body: .json(ApplyRequest.self, maxBytes: ApplyRequest.byteLimit),
+        summary: "Have the eligible hosts rehearse the launches of these jobs. Nothing is changed.",
+        parameters: [.wait, .onlyThisHost],
+        body: .json(ApplyRequest.self, maxBytes: ApplyRequest.byteLimit),
         response: .json(PrerequisiteReport.self), extraTime: .seconds(60),
         clientTimeout: .seconds(90))
 
@@ -67,6 +68,8 @@ extension AnyParameter {
         "host_only",
         "Leave out the jobs, their problems and the deployments, which take long in a large cluster."
     )
+    package static let onlyThisHost = flag(
+        "local", "Ask only this host, even if it is not eligible.")
     package static let followEvents = flag("follow", "Stream new events.")
     package static let sinceIndex = unsigned("since", "Only recent events after this index.")
     package static let eventKey: Parameter<Key?> = identifier(

@@ -44,6 +44,10 @@ public struct ApplyRequest: Codable, Sendable {
         public var names: [String]?
         /// The sets whose jobs now belong to these.
         public var adopt: [String]?
+        /// The sets that the paths of these files had, before the files named their own.
+        ///
+        /// Their jobs now belong to these sets, if the request declares them all unchanged. Otherwise it is refused.
+        public var former: [String]?
         /// Whether to delete the undeclared jobs even if the request's `prune` does not list them.
         public var prune: Bool?
         /// The keys of all batches, which each batch must repeat if there are several.
@@ -61,7 +65,7 @@ public struct ApplyRequest: Codable, Sendable {
         }
 
         enum CodingKeys: String, TypoSuggestingCodingKey {
-            case names, adopt, prune, keys, counted, overrides
+            case names, adopt, former, prune, keys, counted, overrides
         }
     }
 

@@ -14,8 +14,8 @@ package struct DeploymentIndex: Sendable {
     /// The jobs that are in each set or are staged for it, by the `JobSets.location` of that set.
     private(set) var sets: [ByteEqualString: [ByteEqualString: SortedKeySet<Key>]] = [:]
     /// The jobs that depend on each key, now or under a staged definition.
-    private(set) var dependents: [Key: SortedKeySet<Key>] = [:]
-    /// The one-time jobs that have dependencies and a holder.
+    package private(set) var dependents: [Key: SortedKeySet<Key>] = [:]
+    /// The migrations that have dependencies and a holder.
     private(set) var runningDependents: Set<Key> = []
     /// The committed deployments in the ledger of which the cache has had all marks at once.
     private(set) var seenDeployments: Set<UInt64> = []
@@ -52,7 +52,7 @@ package struct DeploymentIndex: Sendable {
             self.updateDefinition(of: key, from: old, to: new)
         }
         if new?.holder != nil, let spec = new?.job?.spec, !spec.dependencies.isEmpty,
-            spec.kind.isDoneAfterSuccess
+            spec.kind.isMigration
         {
             self.runningDependents.insert(key)
         } else if !self.runningDependents.isEmpty {

@@ -76,7 +76,7 @@ extension DeploymentScan {
         -> [Key]
     {
         func isMigration(_ key: Key) -> Bool {
-            self.finalSpec(of: key)?.kind.isMigration(hasDependent: self.isDependency(key)) == true
+            self.finalSpec(of: key)?.kind.isMigration == true
         }
         var later = Set<Key>()
         var pending = successors.map(\.key).filter { !isMigration($0) }
@@ -125,9 +125,7 @@ extension DeploymentScan {
         let saved = Set(jobs.lazy.filter { $0.change == .delete }.prefix(limit).map(\.key))
         for job in due
         where self.saveRevision(of: job, savesOnlyRevision: saved.contains(job.key)) != nil {
-            var promotion = DeploymentStep.Promotion()
-            promotion.hasDependent = self.hasDependent(job)
-            self.send(.promote(promotion), to: job)
+            self.send(.promote(DeploymentStep.Promotion()), to: job)
         }
     }
 
@@ -174,7 +172,7 @@ extension DeploymentScan {
             {
                 reasons[job.key] = "the queue has unfinished tasks"
             } else if job.mark.isRevert, job.record.token > job.record.definitionToken,
-                job.record.kind?.isMigration(hasDependent: false) == true
+                job.record.kind?.isMigration == true
             {
                 reasons[job.key] = "it has run, and must not run again with the next deployment"
             } else if job.record.isServing, self.pool(of: job).staysUp == false,

@@ -55,9 +55,7 @@ extension DeploymentScan {
         let relapsed = changes.filter { $0.mark.attempt.hasRelapsed && $0.phase == .succeeded }
         let open = changes.filter(\.mark.isInProgress)
         if !relapsed.isEmpty, !open.isEmpty,
-            open.allSatisfy({
-                $0.mark.isPending && $0.record.isInterruptedByMark && $0.record.runsMigration()
-            })
+            open.allSatisfy({ $0.mark.isPending && $0.record.isDelayedByMigration })
         {
             for job in relapsed { self.judge(job, .succeeded) }
             return
@@ -234,7 +232,6 @@ extension DeploymentScan {
         var promotion = DeploymentStep.Promotion()
         promotion.revisionFloor = floor
         promotion.repeatsFailure = repeatsFailure
-        promotion.hasDependent = self.hasDependent(job)
         guard let spec = job.mark.target?.spec ?? job.record.job?.spec else {
             return self.send(.promote(promotion), to: job)
         }
@@ -321,16 +318,6 @@ extension DeploymentScan {
         self.obstacles[key] = found
         return found
     }
-
-    /// Returns whether any job depends on a one-time job, now or under a staged definition.
-    func hasDependent(_ job: Job) -> Bool {
-        guard [job.record.kind, job.mark.target?.spec?.kind].contains(.untilSuccess) else {
-            return false
-        }
-        return self.isDependency(job.key)
-    }
-
-    func isDependency(_ key: Key) -> Bool { self.cache.index.dependents[key] != nil }
 
     /// Returns the jobs on which these depend, directly or not, once every job has its target.
     mutating func dependencies(of jobs: [Job]) -> Set<Key> {

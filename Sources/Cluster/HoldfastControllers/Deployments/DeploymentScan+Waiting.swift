@@ -104,11 +104,7 @@ extension DeploymentScan {
         guard !isDone else { return self.judge(job, .succeeded) }
         // C35: an earlier release may have accepted a run that never ends.
         let isUnproven = spec.kind == .oneTime && job.mark.provenToken != record.token
-        let isAwaited = record.awaitsSuccess && self.isDependency(job.key)
-        let isRepeated =
-            job.change == .restart && job.mark.hasDependent && spec.kind.isDoneAfterSuccess
-            && record.hasEverSucceeded
-        if record.holder != nil, isUnproven || isAwaited || isRepeated {
+        if record.holder != nil, isUnproven {
             return self.awaitSuccess(of: job.key, for: [], row)
         }
         if let note = job.failureNote { return self.judge(job, .failed, note) }
@@ -170,8 +166,7 @@ extension DeploymentScan {
     mutating func awaitsMigration(_ job: Job, _ row: Deployment) -> Bool {
         guard job.record.holder != nil, job.record.isInterruptedByMark else { return false }
         let isMigration =
-            job.record.runsMigration() || (job.change == .delete && job.record.runsTick)
-            || job.record.runsMigration(hasDependent: self.hasDependent(job))
+            job.record.isDelayedByMigration || (job.change == .delete && job.record.runsTick)
         guard let key = isMigration ? job.key : self.migration(needing: job.key) else {
             return false
         }
@@ -182,7 +177,8 @@ extension DeploymentScan {
                 job, .blocked, "\(subject) is still running, and only 'holdfast stop' interrupts it"
             )
         } else {
-            self.wait("the present run of \(key) to end")
+            self.wait(
+                "the present run of \(key) to end ('holdfast stop \(shell: key)' interrupts it)")
         }
         return true
     }
@@ -195,14 +191,12 @@ extension DeploymentScan {
         self.cost += self.cache.index.runningDependents.count
         var found: [Key: Key] = [:]
         for migration in self.cache.index.runningDependents.sorted() {
-            guard let record = self.cache.keys[migration]?.record,
-                record.runsMigration(hasDependent: true)
-            else { continue }
+            guard let record = self.cache.keys[migration]?.record, record.runsMigration else {
+                continue
+            }
             var pending = record.job?.spec.dependencies ?? []
-            let isReplaced =
-                record.mark?.isPending == true && record.isInterruptedByMark
-                && record.runsMigration()
-            guard !pending.isEmpty, isReplaced || self.isDependency(migration) else { continue }
+            let isReplaced = record.mark?.isPending == true && record.isDelayedByMigration
+            guard isReplaced || self.cache.index.dependents[migration] != nil else { continue }
             while let next = pending.popLast() {
                 guard found.updateValue(migration, forKey: next) == nil else { continue }
                 pending += self.cache.keys[next]?.record.job?.spec.dependencies ?? []

@@ -73,7 +73,7 @@ package struct JobSetPlan: Equatable, Sendable {
             guard isSurplus || isRelated else { continue }
             self.records[key] = record
             var leftover = Leftover(key: key)
-            if relation == .adopted {
+            if relation == .adopted || relation == .former {
                 leftover.newSet = request.jobs.first?.target.set ?? sets.names.min()?.text
             }
             let isConfirmed =
@@ -96,7 +96,9 @@ package struct JobSetPlan: Equatable, Sendable {
         }
         self.refusal =
             self.unreadable(sets, cache) ?? self.takeover(request, sets, cache, ledger, elsewhere)
-            ?? self.emptyAdoption(sets, cache, ledger) ?? self.dependency(request, sets, cache)
+            ?? self.changedFormerSet(request, sets, ledger) ?? self.emptyAdoption(
+                sets, cache, ledger)
+            ?? self.blindPruning(sets, cache, ledger) ?? self.dependency(request, sets, cache)
             ?? self.suspension(pools, at: now) ?? self.repetition(request)
         // A later batch can still name the jobs.
         // mutant c41SetIsExact: false
@@ -123,7 +125,8 @@ package struct JobSetPlan: Equatable, Sendable {
         }
     }
 
-    private static func list(_ keys: [Key]) -> String {
+    /// Returns the subject and the verb of a sentence about some jobs.
+    static func list(_ keys: [Key]) -> String {
         keys.prefix(Self.maxNamedJobs).map { "'\($0)'" }.joined(separator: ", ")
             + (keys.count > Self.maxNamedJobs ? " and \(keys.count - Self.maxNamedJobs) more" : "")
             + (keys.count == 1 ? " is" : " are")
@@ -141,76 +144,6 @@ package struct JobSetPlan: Equatable, Sendable {
             why:
                 "'\(key)' may belong to these files, and only a newer version of Holdfast can read it",
             next: "upgrade this host", unreadable: key)
-    }
-
-    /// Refuses to change the jobs of other sets, and to drop those that another host has applied.
-    private func takeover(
-        _ request: DeploymentRequest, _ sets: JobSets, _ cache: ClusterCache,
-        _ ledger: DeploymentLedger, _ dropped: [(key: Key, set: String)]
-    ) -> Refusal? {
-        let taken = request.jobs.compactMap { job in
-            self.records[job.key].flatMap { sets.owner(against: job.target, of: $0, ledger) }
-                .map { (key: job.key, set: $0) }
-        }
-        guard let (key, set) = (taken + dropped).first else { return nil }
-        let why =
-            "'\(key)' belongs to the set \(set)" + (taken.isEmpty ? ", and would be deleted" : "")
-        guard let own = sets.names.min()?.text else {
-            return Refusal(
-                why: why, next: "apply that set's files, or add --yes", options: ["--yes"])
-        }
-        // Files that have moved together can include one whose jobs were all renamed.
-        let isDirectory =
-            sets.names.count > 1
-            && sets.names.allSatisfy {
-                JobSets.directory(of: $0.text) == JobSets.directory(of: own)
-            }
-        let others = Set(
-            (taken + dropped).map { _, set in
-                let directory = JobSets.directory(of: set)
-                let hasMoved = isDirectory && directory != JobSets.directory(of: own)
-                return ByteEqualString(hasMoved ? directory ?? set : set)
-            }
-        ).sorted()
-        var options = others.flatMap { ["--adopt", $0.text] }
-        if JobSets.directory(of: set) == nil, JobSets.directory(of: own) != nil, others.count == 1 {
-            options = ["--set", set]
-        } else if !taken.isEmpty, JobSets.path(of: own) != nil, JobSets.path(of: set) != nil,
-            isDirectory || JobSets.file(of: own) == JobSets.file(of: set)
-        {
-            // Each release has a directory of its own. The name of a job is unique in the cluster.
-            let name = (key.template ?? key).text.filter { !":/".contains($0) } + "-jobs"
-            if cache.index.sets[JobSets.location(of: name)] == nil {
-                options = ["--set", name] + options
-            }
-        }
-        let lost = JobSets(others.map(\.text), declaring: []).members(in: cache, ledger)
-            .subtracting(sets.declared).sorted()
-        if !lost.isEmpty, !sets.prunes { options.append("--prune") }
-        return Refusal(
-            why: why,
-            next: (taken.isEmpty
-                ? "if those are other files, give these a name with --set"
-                : "to keep both jobs, rename one; to move the job, give both files")
-                + "; if these files replace that whole set"
-                + (lost.isEmpty ? "" : ", and \(Self.list(lost)) to be deleted")
-                + ", add \(shell: options)", options: options)
-    }
-
-    /// Refuses to create jobs if an adopted set has none, because a misspelled name would leave them running.
-    private func emptyAdoption(_ sets: JobSets, _ cache: ClusterCache, _ ledger: DeploymentLedger)
-        -> Refusal?
-    {
-        let empty = sets.adopted.sorted().first {
-            self.creates && JobSets([$0.text], declaring: []).members(in: cache, ledger).isEmpty
-        }
-        return empty.map {
-            Refusal(
-                why: "no job belongs to the set \($0.text)",
-                next:
-                    "if an earlier command has adopted it, leave out --adopt; otherwise take its name "
-                    + "from 'holdfast revisions JOB'")
-        }
     }
 
     private func dependency(_ request: DeploymentRequest, _ sets: JobSets, _ cache: ClusterCache)
@@ -263,8 +196,8 @@ package struct JobSetPlan: Equatable, Sendable {
             let due = [
                 record.shouldRun ? record.job?.spec : nil,
                 record.mark?.isPending == true ? record.mark?.target?.spec : nil,
-            ].filter { $0?.kind.isMigration(hasDependent: false) == true }
-            let begun = record.mayHaveDoneWork || record.runsMigration() ? record.job?.spec : nil
+            ].filter { $0?.kind.isMigration == true }
+            let begun = record.mayHaveDoneWork || record.runsMigration ? record.job?.spec : nil
             return ([begun] + due).compactMap { $0.map { (leftover.key, $0) } }
         }
         // mutant c41WorkIsNotRenamed: false

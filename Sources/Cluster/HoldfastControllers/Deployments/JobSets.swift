@@ -10,6 +10,8 @@ package struct JobSets: Sendable {
     enum Relation {
         case own
         case adopted
+        /// The set has the path of a file that now names its own.
+        case former
         /// The set has the path of an own one, on another host.
         case sibling
         case foreign
@@ -18,6 +20,8 @@ package struct JobSets: Sendable {
     package var names: Set<ByteEqualString>
     /// The sets whose jobs become those of `names`.
     package var adopted: Set<ByteEqualString> = []
+    /// The sets of the paths of the files that have `set`, whose jobs may only move unchanged.
+    package var former: Set<ByteEqualString> = []
     /// The jobs of all batches.
     package var declared: Set<Key>
     /// The templates with `instances`, whose other numbered instances are deleted.
@@ -28,7 +32,8 @@ package struct JobSets: Sendable {
     package var overrides = false
 
     package init(_ names: [String], declaring keys: some Sequence<Key>) {
-        (self.names, self.declared) = (Set(names.map { ByteEqualString($0) }), Set(keys))
+        self.names = Set(names.map { ByteEqualString($0) })
+        self.declared = Set(keys)
     }
 
     /// Returns what a set shares with the other files of its directory, on every host.
@@ -68,15 +73,37 @@ package struct JobSets: Sendable {
     func relation(to set: String) -> Relation {
         if Self.covers(self.names, set) { return .own }
         if Self.covers(self.adopted, set) { return .adopted }
-        guard let path = Self.path(of: set) else { return .foreign }
-        let paths = self.names.compactMap { Self.path(of: $0.text).map { ByteEqualString($0) } }
-        return Self.covers(Set(paths), path) ? .sibling : .foreign
+        if Self.covers(self.names, pathOf: set) { return .sibling }
+        return Self.covers(self.former, set) ? .former : .foreign
+    }
+
+    /// Adds the sets that have the path of a former one on another host, if they have one of the declared jobs.
+    package mutating func addFormerSetsOfOtherHosts(in cache: ClusterCache) {
+        guard !self.former.isEmpty else { return }
+        let present = self.declared.compactMap {
+            cache.keys[$0]?.record.set(cache.deployments).map { ByteEqualString($0) }
+        }
+        let former = self.former
+        self.former.formUnion(Set(present).filter { Self.covers(former, pathOf: $0.text) })
+    }
+
+    /// Returns whether one of the names covers the path of a set, whatever their hosts are.
+    private static func covers(_ names: Set<ByteEqualString>, pathOf set: String) -> Bool {
+        guard let path = Self.path(of: set) else { return false }
+        let paths = names.compactMap { Self.path(of: $0.text).map { ByteEqualString($0) } }
+        return Self.covers(Set(paths), path)
+    }
+
+    /// Returns whether a set is named by the path of its file, rather than by a user.
+    static func isNamedByPath(_ set: String) -> Bool {
+        set.utf8.contains(UInt8(ascii: ":")) && !Self.file(of: set).isEmpty
     }
 
     /// Returns the cached keys that may belong to these sets or to a counted pool.
     func candidates(in cache: ClusterCache) -> Set<Key> {
         var keys = Set(self.counted.flatMap { cache.index.pools[$0]?.all ?? [] })
-        for location in Set(self.names.union(self.adopted).map { Self.location(of: $0.text) }) {
+        let all = self.names.union(self.adopted).union(self.former)
+        for location in Set(all.map { Self.location(of: $0.text) }) {
             for (set, members) in cache.index.sets[location] ?? [:]
             where self.relation(to: set.text) != .foreign {
                 keys.formUnion(members.all)

@@ -166,7 +166,7 @@ package struct RollbackGroup {
         guard let member = self.members.first(where: { $0.key == job.key }),
             member.record.job == nil,
             let spec = job.target.spec, spec.kind.needsCommand,
-            !spec.kind.isMigration(hasDependent: job.target.isComplete),
+            !spec.kind.isMigration, !job.target.isComplete,
             job.key.numberedPool == nil || !self.members.contains(where: { $0.record.job != nil })
         else { return job }
         var job = job

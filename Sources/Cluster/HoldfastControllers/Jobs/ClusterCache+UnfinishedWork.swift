@@ -21,7 +21,7 @@ extension ClusterCache {
     {
         guard let holder = record.holder else { return self.followingTick(key, record, at: now) }
         guard !self.isClosed(holder.session), let spec = record.job?.spec, !record.isMovable,
-            !record.isTemplateKey, spec.kind.runsToEnd || record.runsMigration()
+            !record.isTemplateKey, spec.kind.runsToEnd || record.runsMigration
         else { return nil }
         guard record.isScheduled, let tick = record.schedule?.run?.tick else {
             return UnfinishedWork(host: holder.session.host, id: "\(record.token)")

@@ -401,7 +401,7 @@ extension Node {
         guard fits, self.acceptsWork(of: record) else { return nil }
         // C17: so may its dependencies.
         guard self.unmetDependencies(of: record).isEmpty else { return nil }
-        return self.spec(of: job, in: record)
+        return record.withUsedState(self.spec(of: job, in: record))
     }
 
     /// Handles a launch that the agent could not prepare.

@@ -64,7 +64,7 @@ extension KeyRecord {
                 unless: old.fence <= step.number && self.fence == step.number,
                 "C34: a deployment changes no job that a later one has marked")
                 ?? InvariantViolation(
-                    unless: !old.runsMigration() || self.job?.generation == old.job?.generation,
+                    unless: !old.runsMigration || self.job?.generation == old.job?.generation,
                     "C35: a deployment interrupts no migration")
                 ?? self.repetitionViolation(of: old)
         case .move, .requestMove:
@@ -82,7 +82,7 @@ extension KeyRecord {
         case .free(_, let report)
         where self.idleReason == .gaveUp && old.idleReason != .gaveUp
             && self.lastOutcome?.status == .failed && self.token > self.definitionToken
-            && self.job?.spec.restart.moveAfter != nil:
+            && self.job?.spec.restart.moveAfter != nil && !self.hasFailedAsLoop:
             return InvariantViolation(
                 unless: !report.hasUntriedHost
                     || self.hostFailures.triedCount >= JobFailuresByHost.requiredHostCount,

@@ -62,8 +62,8 @@ extension Node {
         case .status(let name, let status):
             let outputs = self.runs.didReport(status, of: name)
             self.route(outputs)
-        // The driver relays the result to its client.
-        case .controlled: break
+        // The driver relays these results to their clients.
+        case .controlled, .rehearsed: break
         }
     }
 

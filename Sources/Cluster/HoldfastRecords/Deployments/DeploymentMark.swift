@@ -59,8 +59,6 @@ package struct DeploymentMark: Hashable, Sendable {
     package var batch: UInt32 = 0
     /// Whether the job belongs to a pool.
     package var isInstance = false
-    /// Whether another job depends on this one, which makes a one-time job a migration (C35).
-    package var hasDependent = false
     package var isRestoration = false
     /// Whether the deployment can no longer change the job.
     package var isClosed = false
@@ -122,12 +120,21 @@ extension KeyRecord {
             && self.job?.revision?.lineage.release == self.fence
     }
 
-    /// Returns whether the job is a migration whose run nothing but its user may end (C35).
-    package func runsMigration(hasDependent: Bool = false) -> Bool {
+    /// Whether the job is a migration whose run nothing but its user may end (C35).
+    package var runsMigration: Bool {
         guard let holder = self.holder, let job = self.job, holder.generation == job.generation
         else { return false }
-        return self.shouldRun
-            && job.kind.isMigration(hasDependent: hasDependent || self.mark?.hasDependent == true)
+        return self.shouldRun && job.kind.isMigration
+    }
+
+    /// Whether the staged change must wait for the job's own running migration (C35).
+    ///
+    /// A service with the same work shows that the run was never meant to end.
+    package var isDelayedByMigration: Bool {
+        guard self.runsMigration, self.isInterruptedByMark else { return false }
+        guard let new = self.mark?.target?.spec, new.kind == .service else { return true }
+        // mutant c35ServiceReplacesItsRun: true
+        return self.job?.spec.hasSameWork(as: new) != true
     }
 
     /// Whether a tick or a manual run is in progress, which a deployment lets finish (C41).
@@ -238,20 +245,6 @@ extension KeyRecord {
 }
 
 extension JobSpec {
-    /// Returns whether a run of `other` would repeat what a run of this specification does (C35).
-    package func hasSameWork(as other: JobSpec) -> Bool {
-        func work(_ spec: JobSpec) -> JobSpec {
-            var work = JobSpec(
-                command: spec.command, environment: spec.environment, directory: spec.directory,
-                user: spec.user)
-            work.container = spec.container
-            work.plan.environmentFiles = spec.plan.environmentFiles
-            work.container?.disposable = []
-            return work
-        }
-        return work(self) == work(other)
-    }
-
     /// Returns whether a run of this specification ends if `new` replaces it.
     package func isInterrupted(by new: JobSpec) -> Bool {
         // A scheduled job finishes its current run under the old definition.
@@ -272,7 +265,8 @@ extension ByteWriter {
         self.writeVarint(mark.number)
         self.writeVarint(UInt64(mark.batch))
         self.write(mark.isInstance)
-        self.write(mark.hasDependent)
+        // The format has a flag here that has no meaning.
+        self.write(false)
         self.write(mark.isRestoration)
         self.write(mark.isClosed)
         self.writeVarint(mark.lastRevision)
@@ -301,7 +295,7 @@ extension ByteReader {
         guard let batch = UInt32(exactly: try self.varint()) else { throw .tooLarge }
         mark.batch = batch
         mark.isInstance = try self.bool()
-        mark.hasDependent = try self.bool()
+        _ = try self.bool()
         mark.isRestoration = try self.bool()
         mark.isClosed = try self.bool()
         mark.lastRevision = try self.smallCounter()

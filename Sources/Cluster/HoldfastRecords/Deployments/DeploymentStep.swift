@@ -36,7 +36,6 @@ package struct DeploymentStep: Hashable, Sendable {
 
     /// What the controller knows about the rest of the cluster.
     package struct Promotion: Hashable, Sendable {
-        package var hasDependent = false
         /// Whether an available host can run the new definition.
         package var hasHost = true
         /// Whether the job is an instance that had no host before, and therefore cannot be tested.
@@ -106,9 +105,7 @@ package struct DeploymentStep: Hashable, Sendable {
         case .promote(let promotion) where isCurrent && mark.isPending:
             return record.promoting(promotion, hasTurn: false, at: now, counter, isClosed)
         case .takeTurn(record.token) where isCurrent && mark.attempt.phase == .waiting:
-            var promotion = Promotion()
-            promotion.hasDependent = mark.hasDependent
-            return record.promoting(promotion, hasTurn: true, at: now, counter, isClosed)
+            return record.promoting(Promotion(), hasTurn: true, at: now, counter, isClosed)
         case .judge(record.observation, let phase, let note)
         where isCurrent && (phase != mark.attempt.phase || mark.attempt.hasRelapsed):
             if phase == .succeeded, mark.attempt.hasRelapsed {
@@ -155,7 +152,6 @@ extension KeyRecord {
         var mark = DeploymentMark(number, .keep)
         mark.batch = staging.batch
         mark.isInstance = staging.isInstance
-        mark.hasDependent = self.mark?.hasDependent == true
         mark.provenToken = self.mark?.provenToken ?? 0
         mark.lastRevision = max(self.revisionNumber, self.mark?.lastRevision ?? 0)
         mark.earlierPoint = self.rollbackPoint
@@ -205,13 +201,12 @@ extension KeyRecord {
         if self.isInterruptedByMark {
             if mark.attempt.change == .delete, self.runsTick { return .keep(.running) }
             // mutant c35MigrationIsNotReplaced: false
-            if self.runsMigration(hasDependent: promotion.hasDependent) { return .keep(.running) }
+            if self.isDelayedByMigration { return .keep(.running) }
             // mutant c32DeploymentNeedsTurn: false
             let needsTurn = mark.isInstance && mark.attempt.change != .delete && self.isServing
             if needsTurn, !hasTurn {
                 guard mark.attempt.phase == .staged else { return .keep(.already) }
                 mark.attempt.phase = .waiting
-                mark.hasDependent = promotion.hasDependent
                 next.mark = mark
                 return .write(next)
             }
@@ -245,27 +240,30 @@ extension KeyRecord {
         if target.action == .define || target.action == .keep {
             next.recordRevision(of: target, &mark, replacing: self.job?.revision, at: now)
         }
-        // mutant c35OnlyRestorationSkips: true
-        let maySkip = target.isRestoration
-        if maySkip, let spec = target.spec,
-            spec.kind.isMigration(hasDependent: promotion.hasDependent),
-            self.job?.spec.isRunEquivalent(to: spec) != true,
-            target.isComplete || !next.hasUnknownOutcome
-        {
-            // mutant c35RestoredMigrationIsSkipped: JobIdleReason.none
-            next.idleReason = .finished
-            next.lastOutcome = nil
-            if target.isComplete { next.restoreSuccess(at: self.totals?.lastSuccessAt ?? now) }
-            mark.attempt.note =
-                target.isComplete
-                ? "has succeeded before, and is not run again"
-                : "is not run again, although it has not succeeded"
+        if let spec = target.spec, self.job?.spec.isRunEquivalent(to: spec) != true {
+            // mutant c35RetrySkips: false
+            let isRetry = self.hasEarlierSuccess(of: spec)
+            let isComplete = target.isComplete || isRetry
+            // mutant c35OnlyRestorationSkips: true
+            let isRestoration = target.isRestoration
+            if isComplete || (isRestoration && spec.kind.isMigration && !next.hasUnknownOutcome) {
+                mark.attempt.note = next.skipRun(isComplete: isComplete, at: now)
+            }
         }
         if target.action != .restart { mark.isBehind = false }
         mark.target = nil
-        mark.hasDependent = promotion.hasDependent
         next.beginWatch(mark, promotion)
         return .write(next)
+    }
+
+    /// Ends a one-time job that has just got its definition without a run, and returns the note about that (C35).
+    private mutating func skipRun(isComplete: Bool, at now: WallTime) -> String {
+        // mutant c35RestoredMigrationIsSkipped: JobIdleReason.none
+        self.idleReason = .finished
+        self.lastOutcome = nil
+        guard isComplete else { return "is not run again, although it has not succeeded" }
+        self.restoreSuccess(at: now)
+        return "has succeeded before, and is not run again"
     }
 
     /// Gives a new definition or set its revision (C25).
@@ -336,7 +334,8 @@ extension ByteWriter {
             self.write(target)
         case .promote(let promotion):
             self.write(UInt8(promotion.repeatsFailure ? 8 : 3))
-            self.write(promotion.hasDependent)
+            // The format has a flag here that has no meaning.
+            self.write(false)
             self.write(promotion.hasHost)
             self.write(promotion.isStranded)
             self.writeVarint(promotion.revisionFloor)
@@ -385,7 +384,7 @@ extension ByteReader {
         case 3, 8:
             var promotion = DeploymentStep.Promotion()
             promotion.repeatsFailure = tag == 8
-            promotion.hasDependent = try self.bool()
+            _ = try self.bool()
             promotion.hasHost = try self.bool()
             promotion.isStranded = try self.bool()
             promotion.revisionFloor = try self.smallCounter()
@@ -396,7 +395,9 @@ extension ByteReader {
                 phase: try self.tag(), token: try self.counter(), hasHolder: try self.bool(),
                 isServing: try self.bool())
             return .judge(observation, try self.tag(), note: try self.runMessage())
-        case 6: return .close(isCommitted: (try self.bool(), try self.bool()).1)
+        case 6:
+            _ = try self.bool()
+            return .close(isCommitted: try self.bool())
         default: throw .unknown
         }
     }

@@ -36,6 +36,16 @@ package struct JobRevisionInfo: Hashable, Sendable {
         return isValid
             ? nil : "a set name must have 1 to \(Self.setBytes) bytes and no control characters"
     }
+
+    /// Returns why a user may not give a set this name, which must not look like that of a file or a directory.
+    package static func validationError(forChosenSet set: String) -> String? {
+        let looksLikePath =
+            set.utf8.contains(UInt8(ascii: ":")) || set.utf8.last == UInt8(ascii: "/")
+        return Self.validationError(forSet: set)
+            ?? (looksLikePath
+                ? "a set name must not contain ':' or end with '/', which only the sets of paths do"
+                : nil)
+    }
 }
 
 /// The deployment that has installed a revision (C37).

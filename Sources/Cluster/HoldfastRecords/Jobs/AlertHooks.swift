@@ -326,10 +326,13 @@ extension RunOutcome.Termination {
 extension JobSpec {
     /// Returns whether `other` can replace this specification without a restart.
     package func isRunEquivalent(to other: JobSpec) -> Bool {
+        let isOneTime = self.kind == .oneTime || other.kind == .oneTime
         var other = other
         other.alertHooks = self.alertHooks
         other.summary = self.summary
         other.isLiteral = self.isLiteral
+        // mutant c45TypeRestartsNothing: other.type
+        other.type = self.type
         other.role = self.role
         other.successCodes = self.successCodes
         other.dependencies = self.dependencies
@@ -345,7 +348,7 @@ extension JobSpec {
             if self.freezeLimit == nil { other.freezeLimit = nil }
             other.checks.formIntersection(self.checks)
         }
-        if self.kind == .oneTime { other.leftovers = self.leftovers }
+        if isOneTime { other.leftovers = self.leftovers }
         // The other restart settings are read from the record when a run ends.
         let condition = other.restart.condition
         other.restart = self.restart

@@ -2,13 +2,13 @@
 ///
 /// Each decision names every kind, so that the compiler lists those that a new kind needs.
 package enum JobKind: Hashable, Sendable {
-    /// A job that always restarts, or has a readiness check, a health check, a PID file, a port or a socket.
+    /// A job with `type: service`, `restart: always`, a readiness check, a health check, a PID file, a port or a socket.
     case service
-    /// A job with `restart: never` that is no service.
+    /// A job with `type: once`, or with `restart: never` and nothing that makes it a service.
     case oneTime
-    /// A job that restarts after a failure or a lost host, and has nothing else that makes it a service.
+    /// A job that restarts after a failure or a lost host, and has nothing else that settles its kind.
     ///
-    /// It is supervised like a service, but its dependents wait for it to succeed.
+    /// It is supervised like a service. Only a stored definition can depend on it, and waits for its success.
     case untilSuccess
     case scheduled
     case queue
@@ -83,12 +83,13 @@ package enum JobKind: Hashable, Sendable {
         }
     }
 
-    /// Returns whether a deployment must neither interrupt nor repeat the job (C35).
-    package func isMigration(hasDependent: Bool) -> Bool {
+    /// Whether a deployment must neither interrupt nor repeat the job (C35).
+    package var isMigration: Bool {
         switch self {
         case .oneTime, .task, .attached: true
-        case .untilSuccess, .hook: hasDependent
-        case .service, .scheduled, .queue, .template, .templateKey, .clusterAlerts: false
+        case .service, .untilSuccess, .scheduled, .queue, .template, .templateKey, .hook,
+            .clusterAlerts:
+            false
         }
     }
 

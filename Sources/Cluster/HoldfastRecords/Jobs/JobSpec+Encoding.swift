@@ -23,8 +23,17 @@ extension JobSpec {
         return writer.bytes.count <= Limits.jobBytes && (try? reader.jobSpec()) != nil
     }
 
+    /// The name of a setting, and what to do while a host does not know it.
+    package typealias NewSetting = (name: String, alternative: String)
+
     /// A setting that the previous release does not know.
-    package var newestSetting: String? { self.hasRC4Form ? nil : "'unchecked'" }
+    package var newestSetting: NewSetting? {
+        switch self.type {
+        case .service?: ("'type'", "write 'ready: {after: 1s}' instead until then")
+        case .once?: ("'type'", "write 'restart: never' instead until then")
+        case nil: self.hasRC4Form ? nil : ("'unchecked'", "leave the setting out until then")
+        }
+    }
 
     /// The optional fields of a job, which follow its command.
     ///
@@ -129,6 +138,7 @@ extension JobSpec {
         .init(
             55, .bool, default: false, get: { $0.needsListedAccount },
             set: { $0.needsListedAccount = $1 }),
+        .init(56, .tag, get: { $0.type }, set: { $0.type = $1 }),
     ]
 
     /// The hook whose variable the job has.
@@ -151,6 +161,19 @@ extension JobSpec {
     var plainForm: StoredJobFields {
         StoredJobFields(
             spec: self, leftovers: self.leftovers == self.absentLeftovers ? nil : self.leftovers)
+    }
+
+    /// The encoding of `plainForm`, which is the same in every later release.
+    package var plainBytes: [UInt8] {
+        var writer = ByteWriter()
+        writer.write(self.plainForm)
+        return writer.bytes
+    }
+
+    package init(plainBytes: [UInt8]) throws(WireFormatError) {
+        var reader = ByteReader(plainBytes)
+        self = try reader.jobSpec()
+        try reader.finish()
     }
 }
 

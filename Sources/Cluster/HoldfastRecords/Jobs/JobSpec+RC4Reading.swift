@@ -18,7 +18,8 @@ extension JobSpec {
 
     /// Whether that release keeps the job's `leftovers` in its restart limit.
     var runsOnceInRC4: Bool {
-        self.kind == .oneTime || (self.kind == .attached && !self.hasFieldsOfService)
+        guard self.type == nil else { return false }
+        return self.kind == .oneTime || (self.kind == .attached && !self.hasFieldsOfService)
     }
 
     /// Returns the restart limit that stands for the `leftovers` of a job that runs once.

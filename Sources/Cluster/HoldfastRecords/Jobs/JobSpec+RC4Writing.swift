@@ -4,8 +4,8 @@ import HoldfastCore
 ///
 /// Delete this file and `isUnmarked` once `Version.oldestPeer` is a later release.
 extension JobSpec {
-    /// Whether 1.0.0-rc4 can express the job, which knows only all of its rules or none.
-    var hasRC4Form: Bool { self.isStrictInRC4 || self.hasNoRC4Rule }
+    /// Whether 1.0.0-rc4 can express the job, which has no `type`, and only all of its rules or none.
+    var hasRC4Form: Bool { self.type == nil && (self.isStrictInRC4 || self.hasNoRC4Rule) }
 
     private var hasNoRC4Rule: Bool { !self.refusesOutsideWork && self.checks.isEmpty }
 
@@ -72,5 +72,16 @@ extension KeyRecord {
         var stored = job.spec
         stored.role = spec.role
         return stored != spec && stored.hasSameWork(as: spec)
+    }
+
+    /// Returns the revision whose success a host with 1.0.0-rc4 would repeat after a rollback.
+    package func revisionRepeatedByRC4(changingTo spec: JobSpec, _ history: RevisionHistory)
+        -> UInt64?
+    {
+        guard self.hasSkippedRun, spec.kind.isMigration,
+            self.job?.spec.hasSameWork(as: spec) == false
+        else { return nil }
+        return history.revisions.first { $0.isComplete && $0.spec?.hasSameWork(as: spec) == true }?
+            .number
     }
 }

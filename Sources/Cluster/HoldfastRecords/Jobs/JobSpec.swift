@@ -19,6 +19,8 @@ package struct JobSpec: Hashable, Sendable {
     @ByteEqual package var group: String?
     package var placement: Placement
     package var start: StartMode
+    /// The declared type, or `nil` if the other fields decide the kind.
+    package var type: JobType?
     package var restart: RestartPolicy
     package var stop: StopPolicy
     package var onQuorumLoss: QuorumLossAction
@@ -60,6 +62,8 @@ package struct JobSpec: Hashable, Sendable {
     ///
     /// A record stores it only as a variable of the job.
     @Incidental package var hook: JobKind.Hook? = nil
+    /// The state directories that a launch must find, which no record stores with the definition (C46).
+    @Incidental package var usedStateDirectories: [String] = []
     /// A one-line summary of the job for operators.
     @ByteEqual package var summary: String?
     /// The exit codes that count as success, sorted and without duplicates.

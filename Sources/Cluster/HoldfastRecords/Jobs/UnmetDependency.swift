@@ -48,7 +48,7 @@ package struct UnmetDependency: Hashable, Sendable {
     package var text: String {
         switch self.reason {
         case .notReady, .notStarted: "waiting for \(self.key)"
-        case .notFinished: "waiting for \(self.key) to finish (set 'ready' if it is a service)"
+        case .notFinished: "waiting for \(self.key) to finish"
         case .awaitsTick: "waiting for a scheduled run of \(self.key) to succeed"
         case .tickInProgress: "waiting for the latest tick of \(self.key) to succeed"
         case .tickFailed: "waiting for \(self.key), whose latest tick did not succeed"

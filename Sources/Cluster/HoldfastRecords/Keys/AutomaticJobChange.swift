@@ -42,7 +42,7 @@ package enum AutomaticJobChange: Hashable, Sendable {
         case .startForDependent: isOnDemand && !job.isWanted
         case .startForConnection: isStartable && record.idleReason != .gaveUp
         case .startForLookup: isStartable
-        case .restart: job.isWanted && record.idleReason != .held && !record.runsMigration()
+        case .restart: job.isWanted && record.idleReason != .held && !record.runsMigration
         case .forget, .noteKey: false
         }
     }

@@ -24,6 +24,12 @@ extension KeyRecord {
         .init(134, HolderFailure.codec, get: { $0 }, set: { $0 = $1 })
     ]
 
+    /// The trailing fields that follow the failure.
+    private static let historyFields: [OptionalFieldCodec<Self>] = [
+        .init(135, SucceededWork.codec, get: { $0.succeededWork }, set: { $0.succeededWork = $1 }),
+        .init(136, UsedState.codec, get: { $0.usedState }, set: { $0.usedState = $1 }),
+    ]
+
     /// `Holder.failure` with the token of its run, because an earlier release keeps the field when the run ends.
     private struct HolderFailure {
         let token: Token
@@ -73,6 +79,7 @@ extension KeyRecord {
             out.write(
                 trailing: Self.failureFields, of: HolderFailure(token: self.token, reason: reason))
         }
+        if self.job != nil { out.write(trailing: Self.historyFields, of: self) }
         out.write(self.unknownFields)
         return out.bytes
     }
@@ -131,6 +138,8 @@ extension KeyRecord {
         {
             self.holder?.failure = failure.reason
         }
+        let history = try input.read(trailing: Self.historyFields, into: self)
+        if self.job != nil { self = history }
         self.unknownFields = try input.finishWithUnknownFields()
     }
 }

@@ -26,12 +26,21 @@ extension KeyRecord {
             self.settleTemplateKey(after: holder, isRelaunched: isRelaunched)
         }
         let wasComplete = self.isComplete
+        if case .exited = report.termination {
+            self.noteUsedState(hasExited: report.cause == .spontaneous)
+        } else {
+            self.noteUsedState()
+        }
         self.holder = nil
         if report.termination != .neverStarted { self.losses = 0 }
         var details = report.details
-        let failure = report.failure ?? holder.failure
+        var failure = report.failure ?? holder.failure
+        var isLoop = false
         if case .exited(let code) = report.termination, report.cause == .spontaneous {
             let isSuccessCode = self.job?.spec.successCodes.contains(code) ?? (code == 0)
+            // mutant c45LoopFailsDeployment: false
+            isLoop = isSuccessCode && failure == nil && self.failsDeploymentAsLoop(holder, report)
+            if isLoop { failure = Self.loopText }
             // mutant g32RefusalFailsRun: isSuccessCode
             let isSuccess = isSuccessCode && failure == nil
             details.isExitCodeOverridden = isSuccess != (code == 0)
@@ -47,6 +56,11 @@ extension KeyRecord {
             details: details)
         self.lastOutcome = outcome
         if self.destination == holder.session.host { self.destination = nil }
+        guard !isLoop else {
+            // Each further run, on any host, would do the work again.
+            self.delay = .zero
+            return self.idleReason = .gaveUp
+        }
         let mustTryAnotherHost = self.countFailure(
             outcome, of: holder, hasUntriedHost: report.hasUntriedHost)
         // C15: the command was not executed, so even a job that runs at most once may move.
@@ -111,6 +125,7 @@ extension KeyRecord {
             self.updateMarkAfterRun(of: holder, hasUntriedHost: false)
             self.settleTemplateKey(after: holder)
         }
+        self.noteUsedState()
         self.holder = nil
         let duration = Duration.milliseconds(max(0, now.milliseconds - holder.since.milliseconds))
         self.lastOutcome = RunOutcome(

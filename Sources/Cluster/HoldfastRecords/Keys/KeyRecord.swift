@@ -63,6 +63,14 @@ package struct KeyRecord: StoredRecord, Hashable, Sendable {
         get { self.directives?.window }
         set { self.changeDirectives { $0.window = newValue } }
     }
+    var succeededWork: SucceededWork? {
+        get { self.directives?.succeededWork }
+        set { self.changeDirectives { $0.succeededWork = newValue } }
+    }
+    var usedState: UsedState? {
+        get { self.directives?.usedState }
+        set { self.changeDirectives { $0.usedState = newValue } }
+    }
     /// The fields of a later release, which a rewrite keeps.
     var unknownFields: UnknownFields {
         get { self.directives?.unknownFields ?? UnknownFields() }
@@ -78,12 +86,14 @@ package struct KeyRecord: StoredRecord, Hashable, Sendable {
     /// The job's part in the latest deployment that has named it (C33).
     @Indirect package var mark: DeploymentMark?
 
-    /// The rarely set instructions on where and when the key's work runs, which share one box.
+    /// The rarely set fields that decide where and when the key's work runs, which share one box.
     private struct Directives: Hashable, Sendable {
         var destination: HostName?
         @Indirect var move: JobMove?
         var queuePause: SchedulePause?
         @Indirect var window: MaintenanceWindow?
+        var succeededWork: SucceededWork?
+        @Indirect var usedState: UsedState?
         var unknownFields = UnknownFields()
     }
 
@@ -92,7 +102,8 @@ package struct KeyRecord: StoredRecord, Hashable, Sendable {
         change(&next)
         let isEmpty =
             next.destination == nil && next.move == nil && next.queuePause == nil
-            && next.window == nil && next.unknownFields.isEmpty
+            && next.window == nil && next.succeededWork == nil && next.usedState == nil
+            && next.unknownFields.isEmpty
         self.directives = isEmpty ? nil : next
     }
 
@@ -153,9 +164,8 @@ package struct KeyRecord: StoredRecord, Hashable, Sendable {
     /// there. Neither can a migration (C35).
     package var isMovable: Bool {
         guard let job = self.job, self.countsAsLoad else { return false }
-        if self.mark?.hasDependent == true, job.kind.isDoneAfterSuccess { return false }
         // mutant c9AtMostOnceJobStays: true
-        return job.spec.restart.condition != .never
+        return job.spec.restart.condition != .never && !job.kind.isMigration
     }
 }
 
@@ -292,7 +302,7 @@ package enum JobIdleReason: UInt8, Hashable, Sendable, CaseIterable {
     case none = 0
     /// The last run has ended, and the restart policy allows no further run.
     case finished = 1
-    /// The job has reached its restart limit.
+    /// The job has reached its restart limit, or is a service that has exited as soon as it was deployed (C45).
     case gaveUp = 2
     /// The job runs at most once, and may have run on hosts that were lost before a recovery (R8).
     case held = 3

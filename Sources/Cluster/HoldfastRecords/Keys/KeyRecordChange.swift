@@ -248,7 +248,7 @@ package enum KeyRecordChange: Hashable, Sendable {
         case .restart(let request, let now):
             guard let job = next.job else { return .keep(.unknownKey) }
             // mutant c35MigrationIsNotRestarted: false
-            if next.runsMigration(), !job.isTransient { return .keep(.migrating) }
+            if next.runsMigration, !job.isTransient { return .keep(.migrating) }
             return Self.restart(job, request, now, &next)
         case .claim(let session, let nonce, let now):
             return Self.claim(session, nonce, now, &next, counter, isClosed)
@@ -440,7 +440,7 @@ package enum KeyRecordChange: Hashable, Sendable {
         let isSameJob = isDeclared || (!isTransient && next.hasUnknownOutcome)
         // mutant c35SuccessOutlastsSettings: false
         let keepsOutcome = isSameJob && next.keepsOutcome(changingTo: spec)
-        if !keepsOutcome { next.prepare(for: spec) }
+        if keepsOutcome { next.keepUsedState(for: spec) } else { next.prepare(for: spec) }
         let isSame = keepsOutcome || next.job?.spec.isRunEquivalent(to: spec) == true
         // A change that restarts no running job must not repeat a finished one either.
         let staysIdle = keepsOutcome || (isSame && isDeclared && next.idleReason == .finished)
@@ -568,6 +568,8 @@ extension KeyRecord {
         self.queuePause = nil
         self.hostFailures = JobFailuresByHost()
         self.window = nil
+        self.succeededWork = nil
+        self.usedState = nil
         KeyRecordChange.resetRestartState(&self)
     }
 

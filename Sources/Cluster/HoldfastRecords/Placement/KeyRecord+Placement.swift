@@ -77,8 +77,10 @@ extension KeyRecord {
     ///
     /// The runs of a different specification say nothing about the new one.
     mutating func prepare(for spec: JobSpec) {
+        self.keepUsedState(for: spec)
         let isSame = self.job?.spec.isRunEquivalent(to: spec) == true
         if !isSame {
+            if self.job?.isTransient == false { self.noteSucceededWork() }
             self.definitionToken = self.token
             self.totals?.definitionRuns = DefinitionRuns()
         }

@@ -17,8 +17,11 @@ struct ApplyCommand: ParsableCommand {
             Unchanged jobs are not restarted. Run 'holdfast diff' first to preview the changes. \
             A refusal changes nothing.
 
-            Each job belongs to one set, which is its file unless you use --set. No other set \
-            changes it. To move a job, give both files. If a file has moved, add --adopt.
+            The hosts first rehearse the launches of changed jobs, and of new schedules, queues \
+            and templates. A job that none of them could launch is refused.
+
+            Each job belongs to one set, which its file names with 'set', or else by its path. No \
+            other set changes it. To move a job, give both files. If a file has moved, add --adopt.
 
             After a success, a set has exactly the jobs of its files. Dropping a job needs --prune. \
             The migrations then run, the dropped jobs end, and only then do the new ones start.
@@ -28,7 +31,8 @@ struct ApplyCommand: ParsableCommand {
             start on one host but becomes ready on another succeeds with a warning.
 
             Each migration is awaited, and its dependents change after it has succeeded. If it has \
-            exited with a failure, the next 'apply' of those changes repeats it. A running migration is never replaced. The running instances of a template \
+            exited with a failure, the next 'apply' of those changes repeats it. A running \
+            migration is never replaced. The running instances of a template \
             change one at a time. After a failure, the remaining ones keep their definition. After \
             a success, the instances above a lowered 'instances' are deleted.
 
@@ -79,8 +83,7 @@ struct ApplyCommand: ParsableCommand {
         let watcher: DeploymentWatcher
         do {
             let deletions = try self.confirmDeletions(&declaration, client)
-            // The jobs may run on hosts that have other files.
-            Output.notes(file.warnings + HostPrerequisiteCheck.checkEnvironmentFiles(of: file))
+            Output.notes(file.warnings)
             Output.noteNextTicks(of: file)
             client.warnOfHold()
             watcher = try DeploymentWatcher(of: file.file, client) { [sets = declaration.sets] in

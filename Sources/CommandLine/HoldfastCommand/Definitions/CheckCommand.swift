@@ -11,9 +11,11 @@ struct CheckCommand: ParsableCommand {
         abstract: "Validate jobs files or a host configuration.",
         discussion: """
             All errors are reported at once. Users, directories and programs that are missing on \
-            this machine are only notes, because the jobs may run on other hosts. Use --local to \
-            treat them as errors. With --cluster, every host that may run a job is checked \
-            instead, and anything that is missing there is an error.
+            this machine are only notes, because the jobs may run on other hosts.
+
+            With --cluster, every host that may run a job rehearses its launch as the job's user, \
+            and runs nothing. Whatever would fail is an error. With --local, only this host does \
+            that. Without an agent, --local finds what is missing, but checks no permissions.
 
             A setting with which a job could run twice, lose data or not do what it says is an \
             error, such as bash syntax in 'shell'. Notes only inform.
@@ -33,7 +35,7 @@ struct CheckCommand: ParsableCommand {
               # Validate all files of a directory, and check that they do not conflict.
               holdfast check jobs/
 
-              # Also require its users, directories and programs on this machine.
+              # Also check that this host could launch its jobs.
               holdfast check jobs.yaml --local
 
               # Check every host that may run its jobs.
@@ -46,7 +48,7 @@ struct CheckCommand: ParsableCommand {
     @Argument(help: JobsFileInputs.argumentHelp, completion: .file(extensions: ["yaml", "yml"]))
     var files: [String]
 
-    @Flag(help: "Treat users, directories and programs missing here as errors.")
+    @Flag(help: "Check that this host could launch the jobs.")
     var local = false
 
     @Flag(help: "Check the hosts of the cluster, and find jobs that run past their next tick.")
@@ -76,13 +78,13 @@ struct CheckCommand: ParsableCommand {
     private func hazardErrors(of file: JobsFile) throws -> [String] {
         let hazards =
             try file.hazards(asking: self.cluster ? self.connection.client() : nil)
-            + file.chainErrors
+            + file.dependencyErrors
         let errors = hazards.diagnostics.map(\.description)
-        // Only the cluster knows which directories and numbers its other jobs have.
-        let usesHost = file.jobs.contains {
-            $0.spec.number != nil || !$0.spec.plan.directories.isEmpty
+        // Only the cluster knows the directories, numbers and kinds of its other jobs.
+        let meetsOthers = file.jobs.map(\.spec).contains {
+            $0.number != nil || !$0.plan.directories.isEmpty || !$0.dependencies.isEmpty
         }
-        guard self.cluster, usesHost, errors.isEmpty else { return errors }
+        guard self.cluster, meetsOthers, errors.isEmpty else { return errors }
         let jobs = file.jobs.map { ApplyRequest.Job(key: $0.key.text, job: JobDocument($0.spec)) }
         var sets = ApplyRequest.Sets()
         sets.overrides = true
@@ -96,6 +98,28 @@ struct CheckCommand: ParsableCommand {
             refusal.exitStatus == .badData
         else { return [] }
         return ["\(file.file): \(refusal.summary): \(refusal.why); \(refusal.next)"]
+    }
+
+    /// Prints what would keep this host from launching the jobs, and returns whether nothing would.
+    private func rehearseHere(_ jobs: JobsFile) throws -> Bool {
+        let reason: String
+        do {
+            let client = try self.connection.client()
+            let report = try jobs.rehearse(client, onlyHere: true)
+            if report.uncheckedHosts.isEmpty || !report.missing.isEmpty {
+                jobs.print(report, all: self.allNotes)
+                return report.missing.isEmpty
+            }
+            reason = "the agent could not rehearse the launches"
+        } catch let failure as APIFailure where failure.exitStatus == .notPermitted {
+            reason = "you may not ask the agent"
+        } catch {
+            reason = "no agent has answered"
+        }
+        let problems = try jobs.rehearseAsCaller()
+        for problem in problems { Output.error(TerminalSanitizer.sanitize("\(problem)")) }
+        Output.error("note: the permissions of the jobs' users were not checked, because \(reason)")
+        return problems.isEmpty
     }
 
     private func checkJobs(in files: [(name: String, bytes: [UInt8])]) throws {
@@ -119,19 +143,16 @@ struct CheckCommand: ParsableCommand {
             Output.notes(try jobs.overlapNotes(client), all: self.allNotes)
             report = try jobs.printMissingPrerequisites(client, all: self.allNotes)
         }
-        let hostProblems =
-            self.local || report == nil ? HostPrerequisiteCheck.checkOnThisHost(jobs) : []
-        for problem in hostProblems {
-            Output.error(self.local ? "\(problem)" : "\(problem) (note; an error with --local)")
+        var isLaunchable = report?.missing.isEmpty ?? true
+        if self.local {
+            isLaunchable = try self.rehearseHere(jobs) && isLaunchable
+        } else if report == nil {
+            // The notes are optional, and a machine may have only this command.
+            for problem in (try? jobs.rehearseAsCaller()) ?? [] {
+                Output.error(TerminalSanitizer.sanitize("\(problem) (note; an error with --local)"))
+            }
         }
-        for path in self.local ? HostPrerequisiteCheck.unreadableEnvironmentFiles(of: jobs) : [] {
-            Output.error(
-                "note: the lines of \(TerminalSanitizer.sanitize(path)) were not checked, because you may not read it"
-            )
-        }
-        if !hazards.isEmpty || (self.local && !hostProblems.isEmpty)
-            || report?.missing.isEmpty == false
-        {
+        guard hazards.isEmpty, isLaunchable else {
             throw ExitCode(ExitStatusCode.negative.rawValue)
         }
         let count = jobs.jobs.count

@@ -132,10 +132,11 @@ struct DeploymentReport {
                             ? "deleted the new job \(name)" : "\(name) was reverted"))
                 let spec = try? self.definitions[ByteEqualString(row.key)]?.storedSpec(
                     of: Key(row.key))
-                if row.runs == true,
-                    spec?.kind.isMigration(hasDependent: row.status?.phase == .finished) == true
-                {
-                    warn(row, "has run, which no revert takes back; the next 'apply' runs it again")
+                if row.runs == true, spec?.kind.isMigration == true {
+                    warn(
+                        row,
+                        "has run, which no revert takes back; the next 'apply' skips it unless its work changes"
+                    )
                 }
             case (true?, let error?): warn(row, "was reverted, but does not work: \(error)")
             case (false?, let error):

@@ -41,7 +41,7 @@ struct JobSetOptions: ParsableArguments {
 
     @Option(
         help: .init(
-            "Put the jobs in the set with this name. (default: one set for each file)",
+            "Put the jobs in the set with this name. (default: the 'set' of each file, or else its path)",
             valueName: "name"))
     var set: String?
 
@@ -52,10 +52,10 @@ struct JobSetOptions: ParsableArguments {
     var adopt: [String] = []
 
     func validate() throws {
-        let names = self.adopt + (self.set.map { [$0] } ?? [])
-        if let why = names.lazy.compactMap(JobRevisionInfo.validationError(forSet:)).first {
-            throw ValidationError(why)
-        }
+        let why =
+            self.set.flatMap(JobRevisionInfo.validationError(forChosenSet:))
+            ?? self.adopt.lazy.compactMap(JobRevisionInfo.validationError(forSet:)).first
+        if let why { throw ValidationError(why) }
     }
 
     /// Reads and parses the files.
@@ -63,17 +63,25 @@ struct JobSetOptions: ParsableArguments {
     /// - Throws: `CommandFailure` if a file cannot be read or lacks the set that it needs, or
     ///   `InvalidConfigFileError` with the errors of all files.
     func read() throws -> Declaration {
-        let inputs = try JobsFileInputs(self.files, set: self.set)
-        try inputs.checkSets(for: self.prune ? "--prune" : self.adopt.isEmpty ? nil : "--adopt")
+        let inputs = try JobsFileInputs(self.files)
         let file = try inputs.parse()
+        var names: [String: String] = [:]
+        for (name, _) in inputs.files {
+            names[name] = self.set ?? file.sets[name] ?? inputs.pathSets[name]
+        }
+        try inputs.check(names, for: self.prune ? "--prune" : self.adopt.isEmpty ? nil : "--adopt")
         let jobs = file.jobsInDependencyOrder.map {
             ApplyRequest.Job(
                 key: $0.key.text, job: JobDocument($0.spec, includesDefaults: false),
-                set: inputs.sets[$0.file])
+                set: names[$0.file])
         }
         var sets = ApplyRequest.Sets(
-            names: inputs.directoryPrefixes + inputs.sets.values, adopt: self.adopt,
-            prune: self.prune)
+            names: Array(names.values), adopt: self.adopt, prune: self.prune)
+        if self.set == nil {
+            sets.names = inputs.directoryPrefixes + names.values
+            let former = file.sets.keys.compactMap { inputs.pathSets[$0] }
+            sets.former = former.isEmpty ? nil : former
+        }
         sets.counted = file.countedTemplates.keys.map(\.text)
         return Declaration(file: file, jobs: jobs, sets: sets)
     }

@@ -5,7 +5,7 @@ internal import HoldfastCore
 internal import HoldfastRecords
 internal import HoldfastSpec
 
-/// The jobs files that a command line names, with the set of each file.
+/// The jobs files that a command line names, with the sets that their paths name.
 struct JobsFileInputs {
     static let argumentHelp: ArgumentHelp = .init(
         "Jobs files, directories with *.yaml and *.yml files, or '-' for standard input.",
@@ -13,26 +13,23 @@ struct JobsFileInputs {
 
     /// The name and the contents of each file.
     private(set) var files: [(name: String, bytes: [UInt8])] = []
-    /// The set of each file by its name.
+    /// The set that the path of each file names, by the file's name.
     ///
-    /// Standard input and pipes have none, unless the command line names a set.
-    private(set) var sets: [String: String] = [:]
+    /// Standard input and pipes have none.
+    private(set) var pathSets: [String: String] = [:]
     /// The set prefixes of the directories, which also cover files that no longer exist.
     private(set) var directoryPrefixes: [String] = []
 
     /// Reads the files, each once.
     ///
-    /// - Parameters:
-    ///   - paths: The files and directories.
-    ///   - set: The set of all files, or `nil` to give each file its own.
     /// - Throws: `CommandFailure` if a file cannot be read, or a directory has no jobs file.
-    init(_ paths: [String], set: String? = nil) throws(CommandFailure) {
+    init(_ paths: [String]) throws(CommandFailure) {
         var seen: Set<String> = []
         for path in paths {
             var names = [path]
             if path != "-", Self.fileType(path) == S_IFDIR {
                 names = try Self.jobsFiles(in: path)
-                if set == nil, let prefix = JobSetIdentity.prefix(ofDirectory: path) {
+                if let prefix = JobSetIdentity.prefix(ofDirectory: path) {
                     self.directoryPrefixes.append(prefix)
                 }
             }
@@ -40,7 +37,7 @@ struct JobsFileInputs {
                 let identity = Self.identity(ofFile: name)
                 guard seen.insert(identity ?? name).inserted else { continue }
                 self.files.append((InputFile.displayName(name), try InputFile.read(name)))
-                self.sets[InputFile.displayName(name)] = set ?? identity
+                self.pathSets[InputFile.displayName(name)] = identity
             }
         }
     }
@@ -51,11 +48,11 @@ struct JobsFileInputs {
     func parse() throws(InvalidConfigFileError) -> JobsFile { try JobsFile.merging(self.files) }
 
     /// Checks that the sets have valid names, and that every file has a set if `option` or another file needs one.
-    func checkSets(for option: String?) throws(CommandFailure) {
-        let option = option ?? (self.sets.isEmpty ? nil : "a command with other files")
+    func check(_ sets: [String: String], for option: String?) throws(CommandFailure) {
+        let option = option ?? (sets.isEmpty ? nil : "a command with other files")
         for (name, _) in self.files {
             let why: String?
-            if let set = self.sets[name] {
+            if let set = sets[name] {
                 why = JobRevisionInfo.validationError(forSet: set)
             } else {
                 why = option.map { "\($0) needs a set, and a stream has no path to name one" }
@@ -63,8 +60,9 @@ struct JobsFileInputs {
             guard let why else { continue }
             throw CommandFailure(
                 summary: "cannot determine the set of \(name)", why: why,
-                next: "name the set with --set NAME, and use that name in every 'apply' of "
-                    + "these jobs", exitStatus: .usage)
+                next:
+                    "name the set with 'set: NAME' in the file, or with --set NAME in every 'apply'",
+                exitStatus: .usage)
         }
     }
 

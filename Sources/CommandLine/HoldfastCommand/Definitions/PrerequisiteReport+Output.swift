@@ -27,7 +27,7 @@ extension HoldfastClient {
 
     /// Asks the eligible hosts whether they have what the jobs need, and waits at most `timeout`.
     func checkPrerequisites(
-        of jobs: [ApplyRequest.Job], timeout: Duration? = nil
+        of jobs: [ApplyRequest.Job], timeout: Duration? = nil, onlyHere: Bool = false
     ) throws(APIFailure) -> PrerequisiteReport {
         var report = PrerequisiteReport()
         var remaining = jobs[...]
@@ -40,7 +40,7 @@ extension HoldfastClient {
             remaining = remaining.dropFirst(batch.count)
             let part = try self.send(
                 try EndpointRequest(.checkPrerequisites, body: ApplyRequest(jobs: Array(batch)))
-                    .with(.wait, timeout))
+                    .with(.wait, timeout).with(.onlyThisHost, onlyHere))
             report.missing += part.missing
             report.uncheckedHosts = Set(report.uncheckedHosts + part.uncheckedHosts).sorted()
         }
@@ -49,12 +49,11 @@ extension HoldfastClient {
 
     /// Warns on standard error about the prerequisites that eligible hosts lack.
     ///
-    /// The warnings are optional, so slow hosts and errors are ignored.
+    /// The warnings are optional, so errors are ignored.
     func warnOfMissingPrerequisites(of jobs: [ApplyRequest.Job]) {
         guard jobs.count <= Self.maxJobsToWarnOf,
-            var report = try? self.checkPrerequisites(of: jobs, timeout: .milliseconds(500))
+            let report = try? self.checkPrerequisites(of: jobs, timeout: .seconds(3))
         else { return }
-        report.uncheckedHosts = []
         for (label, text) in report.rows(seeAll: "holdfast status --json") {
             Output.error("\(label): \(TerminalSanitizer.sanitize(text))")
         }
@@ -62,6 +61,14 @@ extension HoldfastClient {
 }
 
 extension JobsFile {
+    /// Has the eligible hosts, or only the agent's, rehearse the launches of these jobs.
+    func rehearse(_ client: HoldfastClient, onlyHere: Bool) throws(APIFailure) -> PrerequisiteReport
+    {
+        try client.checkPrerequisites(
+            of: self.jobs.map { .init(key: $0.key.text, job: JobDocument($0.spec)) },
+            onlyHere: onlyHere)
+    }
+
     /// Prints the prerequisites that eligible hosts lack, each with its position in the file.
     ///
     /// - Returns: The report, or `nil` if the user may not check the hosts.
@@ -70,8 +77,7 @@ extension JobsFile {
     ) throws(APIFailure) -> PrerequisiteReport? {
         let report: PrerequisiteReport
         do {
-            report = try client.checkPrerequisites(
-                of: self.jobs.map { .init(key: $0.key.text, job: JobDocument($0.spec)) })
+            report = try self.rehearse(client, onlyHere: false)
         } catch {
             guard error.exitStatus == .notPermitted else { throw error }
             Output.error(
@@ -79,6 +85,21 @@ extension JobsFile {
                     + "hint: \(TerminalSanitizer.sanitize(error.next))")
             return nil
         }
+        self.print(report, all: all)
+        let hosts = try client.send(.listHosts).hosts.filter {
+            $0.state != .removed && $0.isWitness != true
+        }
+        let skipped = hosts.filter { $0.state != .up || $0.isDrained == true }.map(\.host)
+        if !skipped.isEmpty {
+            Output.error(
+                "warning: hosts that are down or drained were not checked: "
+                    + skipped.joined(separator: ", "))
+        }
+        return report
+    }
+
+    /// Prints a report on these jobs, with the position of each problem.
+    func print(_ report: PrerequisiteReport, all: Bool) {
         let jobs = Dictionary(
             self.jobs.map { (ByteEqualString($0.key.text), $0) }, uniquingKeysWith: { $1 })
         let shown = report.missing.prefix(all ? .max : PrerequisiteReport.shownCount)
@@ -94,15 +115,5 @@ extension JobsFile {
             Output.error("holdfast: \(report.missing.count - shown.count) more; see --all-notes")
         }
         if let notice = report.uncheckedNotice { Output.error("warning: \(notice)") }
-        let hosts = try client.send(.listHosts).hosts.filter {
-            $0.state != .removed && $0.isWitness != true
-        }
-        let skipped = hosts.filter { $0.state != .up || $0.isDrained == true }.map(\.host)
-        if !skipped.isEmpty {
-            Output.error(
-                "warning: hosts that are down or drained were not checked: "
-                    + skipped.joined(separator: ", "))
-        }
-        return report
     }
 }

@@ -76,18 +76,22 @@ struct ImportedDependency {
                 edges[from, default: []].append(to)
                 let keys = (jobs[from].fields["depends_on"]?.value.texts ?? []) + [jobs[to].key]
                 jobs[from].set("depends_on", .list(keys), line)
-                Self.markAsService(&jobs[to])
+                Self.settleKind(of: &jobs[to])
             }
         }
     }
 
-    /// Gives a service a readiness condition if `depends_on` would otherwise wait for it to finish.
-    private static func markAsService(_ job: inout ImportedJob) {
-        let policy = job.fields["restart"] ?? job.fields["restart.policy"]
-        guard job.isLongRunning, policy?.value.texts != ["always"],
-            !["ready.notify", "ready.after", "pid_file"].contains(where: { job.fields[$0] != nil })
-        else { return }
-        job.set("ready.after", "1s", job.origin, remark: "other jobs wait for this")
+    /// Says whether the dependents of a job wait until it runs, or until it has succeeded.
+    private static func settleKind(of job: inout ImportedJob) {
+        let policy = (job.fields["restart"] ?? job.fields["restart.policy"])?.value.texts
+        let isService =
+            policy == ["always"]
+            || ["ready.notify", "ready.after", "pid_file"].contains { job.fields[$0] != nil }
+        let isOneTime = policy == ["never"] && !job.isLongRunning
+        guard !isService, !isOneTime else { return }
+        job.set(
+            "type", job.isLongRunning ? "service" : "once", job.origin,
+            remark: "other jobs wait for this")
     }
 
     private static func hasPath(from start: Int, to end: Int, in edges: [Int: [Int]]) -> Bool {

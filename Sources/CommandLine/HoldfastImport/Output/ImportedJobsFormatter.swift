@@ -4,7 +4,7 @@ internal import HoldfastSpec
 /// Formats imported jobs as a jobs file, with one field on each line.
 struct ImportedJobsFormatter {
     private static let fieldOrder = """
-        description command shell schedule user group directory env env_file umask nice hosts \
+        description type command shell schedule user group directory env env_file umask nice hosts \
         start depends_on runtime_directory state_directory pre_start pid_file port ready health \
         reload success_codes restart stop leftovers outside_work literal ulimits limits capabilities \
         protect logs on_failure
@@ -27,11 +27,13 @@ struct ImportedJobsFormatter {
     var text: String { self.lines.joined(separator: "\n") + "\n" }
 
     /// Formats the jobs for the user, with the comments in `header` before them.
-    init(_ jobs: [ImportedJob], header: [ImportComment]) {
+    init(_ jobs: [ImportedJob], set: String?, header: [ImportComment]) {
         self.writeParagraph(Self.introduction, indent: "")
         if !header.isEmpty { self.lines.append("#") }
         self.write(header, indent: "")
-        self.lines += ["version: 1", jobs.allSatisfy(\.isDisabled) ? "jobs: {}" : "jobs:"]
+        self.lines.append("version: 1")
+        if let set { self.lines.append("set: " + Self.scalar(set)) }
+        self.lines.append(jobs.allSatisfy(\.isDisabled) ? "jobs: {}" : "jobs:")
         for (index, job) in jobs.enumerated() {
             if index > 0 { self.lines.append("") }
             self.lines.append("  # From " + Self.describe(job.origin, quoting: false))

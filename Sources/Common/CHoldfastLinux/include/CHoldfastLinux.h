@@ -232,10 +232,15 @@ int holdfast_launch(struct holdfast_launch *plan);
 /*
  * Perform the last steps of a launch in the calling process, so that holdfast-run applies the same
  * program rules (G17). They use only the command, the directory and the rules. `report` must be -1.
- * A failure also sets `failed_step`. holdfast_launch_execute returns only if it fails.
+ * A failure also sets `failed_step`. holdfast_launch_execute returns only if it fails, and
+ * holdfast_launch_check_program does all that it does but the exec.
  */
 int holdfast_launch_enter_directory(struct holdfast_launch *plan);
+int holdfast_launch_check_program(struct holdfast_launch *plan);
 int holdfast_launch_execute(struct holdfast_launch *plan);
+
+/* Returns 0 if no more users can modify holdfast-run than the calling program, and else -EPERM or -errno. */
+int holdfast_check_runner(const char *path);
 
 /*
  * Returns whether no user but root can change what a path leads to, or create it if it is missing.
@@ -287,9 +292,10 @@ void holdfast_exec_answer(int listener, uint64_t id, int error);
 /*
  * Starts the program `arguments[0]` without waiting for its exec. It gets SIGALRM after `seconds`.
  *
- * Returns its pidfd, and stores in `*output` a memfd that collects its standard output.
+ * `input` becomes its standard input, unless it is -1. With `is_runner`, the child first calls
+ * holdfast_check_runner. Returns its pidfd, and stores in `*output` a memfd that collects its standard output.
  */
-int holdfast_start_command(char *const *arguments, unsigned seconds, int *output);
+int holdfast_start_command(char *const *arguments, unsigned seconds, int input, bool is_runner, int *output);
 
 /* Calls `run` on a new detached thread. Fails with an error of pthread_create(3). */
 int holdfast_start_thread(void *(*run)(void *), void *argument);

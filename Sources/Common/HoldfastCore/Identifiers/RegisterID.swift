@@ -70,6 +70,11 @@ package enum StableHash {
         return Self.mix(hash)
     }
 
+    /// Returns the same hash of bytes that need not be text.
+    package static func of(bytes: [UInt8]) -> UInt64 {
+        Self.mix(bytes.reduce(0xCBF2_9CE4_8422_2325) { ($0 ^ UInt64($1)) &* Self.prime })
+    }
+
     /// The common first text of many hashes of two texts.
     package struct Prefix {
         private let start: UInt64

@@ -27,16 +27,6 @@ extension MountTable {
         return table.isOnNetwork(device: "\(major):\(minor)")
     }
 
-    /// Returns whether no mount at or above a path is a network file system, or may become one.
-    ///
-    /// The path must be absolute and free of symbolic links.
-    package func isLocal(_ path: String) -> Bool {
-        !self.mounts.contains {
-            Self.relative(path, to: $0.point) != nil
-                && (Self.networkTypes.contains($0.type) || $0.type == "autofs")
-        }
-    }
-
     private func isOnNetwork(device: Substring) -> Bool {
         self.mounts.contains { $0.device == device && Self.networkTypes.contains($0.type) }
     }

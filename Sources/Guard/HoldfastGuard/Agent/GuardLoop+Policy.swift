@@ -47,6 +47,8 @@ extension GuardLoop {
     private func execute(_ decision: LaunchPolicyCache.Decision) {
         switch decision {
         case .handle(.attachment(let request)): self.submit(request)
+        case .handle(.rehearse(let rehearsal)): self.start(rehearsal, refused: [])
+        case .rehearse(let rehearsal, let refused): self.start(rehearsal, refused: refused)
         case .handle(let request): self.dispatch(request)
         case .refuse(let spec):
             GuardLog.write(

@@ -12,6 +12,8 @@ final class LaunchPolicyCache {
     enum Decision {
         case handle(GuardRequest)
         case refuse(LaunchSpec)
+        /// The rehearsal has only the allowed launches.
+        case rehearse(Rehearsal, refused: [Token])
     }
 
     /// The parsed output of a lookup.
@@ -138,6 +140,10 @@ final class LaunchPolicyCache {
             }
             self.waitingLaunches[spec.name] = userID
             byteCount += spec.approximateByteCount
+        case .rehearse(let rehearsal):
+            guard let first = rehearsal.launches.first else { return self.decision(on: rehearsal) }
+            userID = first.userID
+            byteCount += rehearsal.launches.reduce(0) { $0 + $1.approximateByteCount }
         case .stop(let name, _):
             guard let user = self.waitingLaunches[name] else { return .handle(request) }
             userID = user
@@ -166,22 +172,30 @@ final class LaunchPolicyCache {
     /// needs.
     private func decide(for userID: UInt32) -> Decision? {
         guard let first = self.waiting[userID]?.first else { return nil }
+        // The user's groups may have changed, so only a fresh lookup can reject a launch.
+        var isFresh: Bool { self.entries[userID]?.lookupNumber ?? 0 > first.lookupCount }
+        if !isFresh, first.request.launches.contains(where: { self.apply(to: $0) == nil }) {
+            self.startLookup(for: userID)
+            // A lookup that fails to start stores its result immediately.
+            guard isFresh else { return nil }
+        }
         var decision = Decision.handle(first.request)
         if case .launch(let spec) = first.request {
-            // The user's groups may have changed, so only a fresh lookup can reject a launch.
-            var isFresh: Bool { self.entries[userID]?.lookupNumber ?? 0 > first.lookupCount }
-            if !isFresh, self.apply(to: spec) == nil {
-                self.startLookup(for: userID)
-                // A lookup that fails to start stores its result immediately.
-                guard isFresh else { return nil }
-            }
             decision = self.apply(to: spec).map { .handle(.launch($0)) } ?? .refuse(spec)
             self.waitingLaunches[spec.name] = nil
+        } else if case .rehearse(let rehearsal) = first.request {
+            decision = self.decision(on: rehearsal)
         }
         self.waiting[userID]?.removeFirst()
         if self.waiting[userID]?.isEmpty == true { self.waiting[userID] = nil }
         self.waitingByteCount -= first.byteCount
         return decision
+    }
+
+    private func decision(on rehearsal: Rehearsal) -> Decision {
+        var allowed = rehearsal
+        let refused = allowed.restrict(by: self.apply)
+        return .rehearse(allowed, refused: refused)
     }
 
     private func apply(to spec: LaunchSpec) -> LaunchSpec? {
@@ -284,6 +298,14 @@ final class LaunchPolicyCache {
     private func releaseFinishedLookups() {
         for helper in self.finishedLookups { self.poller.remove(helper.pidfd.rawValue ?? -1) }
         self.finishedLookups = []
+    }
+}
+
+extension GuardRequest {
+    fileprivate var launches: [LaunchSpec] {
+        if case .launch(let spec) = self { return [spec] }
+        if case .rehearse(let rehearsal) = self { return rehearsal.launches }
+        return []
     }
 }
 

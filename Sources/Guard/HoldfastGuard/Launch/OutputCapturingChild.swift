@@ -14,15 +14,22 @@ package final class OutputCapturingChild {
     ///
     /// - Parameters:
     ///   - arguments: The absolute path of the program, followed by its arguments.
-    ///   - timeoutSeconds: The time after which SIGALRM terminates the child.
+    ///   - timeoutSeconds: The time after which SIGALRM terminates the child, or 0 for none.
+    ///   - input: The standard input, or `nil` for that of this process.
+    ///   - isRunner: Whether the program is `holdfast-run`, whose owner and mode are then checked (G19).
     /// - Throws: `SystemCallFailure` if the child cannot be forked. A child that cannot execute the
     ///   program exits with status 127 instead.
-    package init(_ arguments: [String], timeoutSeconds: UInt32) throws(SystemCallFailure) {
+    package init(
+        _ arguments: [String], timeoutSeconds: UInt32, input: OwnedDescriptor? = nil,
+        isRunner: Bool = false
+    ) throws(SystemCallFailure) {
         let arguments = CStringArray(arguments)
-        defer { withExtendedLifetime(arguments) {} }
+        defer { withExtendedLifetime((arguments, input)) {} }
         var output: Int32 = -1
         let pidfd = try SystemCallFailure.check(
-            "clone", holdfast_start_command(arguments.base, timeoutSeconds, &output))
+            "clone",
+            holdfast_start_command(
+                arguments.base, timeoutSeconds, input?.rawValue ?? -1, isRunner, &output))
         self.pidfd = OwnedDescriptor(pidfd)
         self.output = OwnedDescriptor(output)
     }

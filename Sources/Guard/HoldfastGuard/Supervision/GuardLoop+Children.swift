@@ -59,7 +59,7 @@ extension GuardLoop {
         switch report {
         case .launched(let name, _), .exited(let name, _): self.pipes[name]
         case .hello, .adopted, .renewed, .refused, .launchFailed, .revoked, .retired, .fenced,
-            .shuttingDown, .attachment, .stuck, .stopping, .status, .controlled:
+            .shuttingDown, .attachment, .stuck, .stopping, .status, .controlled, .rehearsed:
             nil
         }
     }

@@ -22,6 +22,7 @@ enum GuardReportOpcode: UInt8 {
     case status = 21
     case controlled = 22
     case stopping = 23
+    case rehearsed = 24
 }
 
 extension GuardFrame {
@@ -65,6 +66,10 @@ extension GuardFrame {
             try writer.attachment(report)
             return [try writer.finished()]
         case .stopping(let name): return [try Self.frame(.stopping, name) { _ in }]
+        case .rehearsed(let report):
+            var writer = Self.makeWriter(GuardReportOpcode.rehearsed.rawValue)
+            writer.write(report)
+            return [try writer.finished()]
         case .stuck(let names):
             guard names.count <= GuardReport.stuckLimit else { throw .tooLong(.runs) }
             var writer = Self.makeWriter(GuardReportOpcode.stuck.rawValue)

@@ -15,6 +15,7 @@ extension GuardFrame {
         case attachment = 8
         case control = 9
         case setDependencies = 10
+        case rehearse = 11
     }
 
     /// Encodes a request as one frame.
@@ -62,6 +63,11 @@ extension GuardFrame {
             try writer.runName(name)
             writer.write(list: hashes) { $0.write($1) }
             return try writer.finished()
+        case .rehearse(let rehearsal):
+            var writer = Self.makeWriter(RequestOpcode.rehearse.rawValue)
+            try writer.rehearsal(rehearsal)
+            _ = try Self.decodeRequest(writer.bytes)
+            return try writer.finished()
         case .attachment(let request):
             var writer = Self.makeWriter(RequestOpcode.attachment.rawValue)
             try writer.attachment(request)
@@ -92,6 +98,7 @@ extension GuardFrame {
             case .acknowledge: .acknowledge(try reader.runName())
             case .retire: .retire(epoch: try reader.integer())
             case .setDependencies: .setDependencies(try reader.runName(), try reader.dependencies())
+            case .rehearse: .rehearse(try reader.rehearsal())
             case .attachment: .attachment(try reader.attachmentRequest())
             case .control:
                 .control(

@@ -54,6 +54,7 @@ package struct GuardReportDecoder: Equatable, Sendable {
         case .shuttingDown: report = .shuttingDown
         case .attachment: report = .attachment(try reader.attachmentReport())
         case .stopping: report = .stopping(try reader.runName())
+        case .rehearsed: report = .rehearsed(try reader.rehearsalReport())
         case .stuck:
             let count = try reader.byte()
             guard count <= GuardReport.stuckLimit else { throw GuardFrameError.tooLong(.runs) }

@@ -41,6 +41,10 @@ package enum GuardRequest: Hashable, Sendable {
     ///
     /// There is no response.
     case setDependencies(RunID, [UInt64])
+    /// Rehearses launches, if the hello offers that (G34).
+    ///
+    /// The response is `rehearsed`.
+    case rehearse(Rehearsal)
 }
 
 /// A message from the guard to the agent.
@@ -94,6 +98,7 @@ package enum GuardReport: Hashable, Sendable {
     /// The report follows `launched`, and is repeated on every new connection.
     case status(RunID, RunStatus)
     case controlled(RunID, request: UInt64, RunControl.Result)
+    case rehearsed(Rehearsal.Report)
 
     package static let stuckLimit = 16
 }
@@ -205,6 +210,8 @@ package struct GuardHello: Hashable, Sendable {
     package var cgroupFailure: String?
     /// Whether the guard runs as root, and has no cgroups although nobody chose that (G33).
     package var isRootWithoutCgroups = false
+    /// Whether the guard knows the request `rehearse`.
+    package var rehearses = false
 
     static let trailingFields: [OptionalFieldCodec<Self>] = [
         .init(
@@ -213,6 +220,7 @@ package struct GuardHello: Hashable, Sendable {
         .init(
             129, .bool, default: false, get: { $0.isRootWithoutCgroups },
             set: { $0.isRootWithoutCgroups = $1 }),
+        .init(130, .bool, default: false, get: { $0.rehearses }, set: { $0.rehearses = $1 }),
     ]
 
     package init(

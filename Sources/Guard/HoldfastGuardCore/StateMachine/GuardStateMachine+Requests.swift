@@ -16,6 +16,8 @@ extension GuardStateMachine {
         case .setDependencies(let name, let hashes): self.setDependencies(of: name, hashes)
         case .control(let name, let request, let control):
             self.control(name, request, control, at: now)
+        // A rehearsal has no run and needs no lease, so the event loop performs it.
+        case .rehearse: []
         }
     }
 
@@ -119,6 +121,14 @@ extension GuardStateMachine {
     /// The host configuration can restrict them further.
     package var allowedUsers: AllowedUsers { self.settings.allowedUsers }
 
+    /// Returns a launch with no more rights than this guard's users have, or `nil` if its own is not among them (G16).
+    package func restricted(_ spec: LaunchSpec) -> LaunchSpec? {
+        guard self.settings.allowedUsers.contains(spec.userID) else { return nil }
+        var spec = spec
+        if !self.settings.allowedUsers.contains(0) { spec.allowsRoot = false }
+        return spec
+    }
+
     /// Rejects a launch that the host configuration does not allow (G16).
     package mutating func refuse(_ spec: LaunchSpec, at now: ClockReading) -> [GuardEffect] {
         self.isVMClone ? [.disconnectAgent] : self.launch(spec, isAllowed: false, at: now)
@@ -146,15 +156,14 @@ extension GuardStateMachine {
                 .report(.refused(spec.name, refusal))
             ]
         }
-        guard case .valid(let deadlines, _)? = self.served?.lease else { return [] }
+        guard case .valid(let deadlines, _)? = self.served?.lease, let spec = self.restricted(spec)
+        else { return [] }
         let slot = self.insert(GuardRun(spec, at: now))
         if !spec.addresses.isEmpty {
             self.addresses[slot] = RunAddresses(
                 entry: .init(slot: slot, token: spec.name.token, addresses: spec.addresses),
                 missingSince: now)
         }
-        var spec = spec
-        if !self.settings.allowedUsers.contains(0) { spec.allowsRoot = false }
         return [
             self.armKernelTimer(after: deadlines),
             .launch(spec, slot: slot, before: deadlines.soft),

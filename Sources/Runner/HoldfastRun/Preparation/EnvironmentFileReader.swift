@@ -45,12 +45,12 @@ struct EnvironmentFileReader {
             }
             throw RunStepFailure(
                 "an env_file does not exist; create it, or make it optional with '-' before its path",
-                lastLine: path, cause: .environmentFile
-            )
+                lastLine: path, cause: .environmentFile, obstacle: .missing)
         case .failed(EACCES) where self.sharesAccount:
             throw RunStepFailure(
                 "the default account \(self.identity.userName) may not read an env_file, and other jobs share it; "
-                    + "give the job its own 'user'", lastLine: path, cause: .environmentFile)
+                    + "give the job its own 'user'", lastLine: path, cause: .environmentFile,
+                obstacle: .sharedAccount)
         case .failed(let number):
             let rule =
                 self.identity.isRunnerRoot && self.identity.allowsRoot
@@ -59,7 +59,7 @@ struct EnvironmentFileReader {
                 "cannot read an env_file as user \(self.identity.userName): "
                     + System.text(number)
                     + (number == EACCES ? "; let that user read it\(rule)" : ""), lastLine: path,
-                cause: .environmentFile)
+                cause: .environmentFile, obstacle: LaunchObstacle(errorNumber: number))
         }
     }
 
@@ -122,9 +122,10 @@ struct EnvironmentFileReader {
         -> EnvironmentFileContents
     {
         defer { close(fd) }
-        func failure(_ predicate: String) -> RunStepFailure {
+        func failure(_ predicate: String, _ obstacle: LaunchObstacle = .invalid) -> RunStepFailure {
             RunStepFailure(
-                "an env_file " + predicate, lastLine: self.file.path, cause: .environmentFile)
+                "an env_file " + predicate, lastLine: self.file.path, cause: .environmentFile,
+                obstacle: obstacle)
         }
         let limit = EnvironmentFileContents.byteLimit
         let nullDevice: dev_t = 0x103
@@ -146,12 +147,12 @@ struct EnvironmentFileReader {
         if self.identity.userID == 0, !isTrusted, !self.isInert, !contents.variables.isEmpty {
             throw failure(
                 "can be changed by another user, and the job runs as root; let only root "
-                    + "write to the file and its directories")
+                    + "write to the file and its directories", .denied)
         }
         if let refused = contents.variables.first(where: { !self.rules.permits(entry: $0.entry) }) {
             throw failure(
                 "sets a variable on line \(refused.line) that 'allow.env' in the host "
-                    + "configuration does not permit; see holdfast.yaml(5)")
+                    + "configuration does not permit; see holdfast.yaml(5)", .forbidden)
         }
         return contents
     }

@@ -53,7 +53,7 @@ struct JobCredentials {
         guard !self.isRunnerRoot else { return }
         throw RunStepFailure(
             "\(feature) needs a guard that runs as root, and this host's does not; remove it, or "
-                + "use the system service")
+                + "use the system service", obstacle: .forbidden)
     }
 
     /// Throws unless the guard runs as root and the host would let the job do so.
@@ -62,7 +62,7 @@ struct JobCredentials {
         guard !self.allowsRoot else { return }
         throw RunStepFailure(
             "\(feature) is allowed only where an administrator's job may run as root; see "
-                + "'users' and 'allow.root' in the host configuration")
+                + "'users' and 'allow.root' in the host configuration", obstacle: .forbidden)
     }
 
     /// Makes the kernel kill this process when its parent dies (G10), or exits if it has.

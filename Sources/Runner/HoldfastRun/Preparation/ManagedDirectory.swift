@@ -14,6 +14,8 @@ struct ManagedDirectory {
     private let base: String
     private let components: [String]
     private let identity: JobCredentials
+    /// Whether the job has had state in the directory, so that an empty one is no substitute (C46).
+    private let isUsed: Bool
 
     private var field: String { self.kind.names.field }
 
@@ -24,6 +26,7 @@ struct ManagedDirectory {
         self.kind = kind
         self.components = name.fields(separatedBy: "/")
         self.identity = identity
+        self.isUsed = kind == .state && plan.usedStateDirectories.contains(name)
         let userBase = kind == .runtime ? plan.userRuntimeDirectory : plan.userStateDirectory
         self.base =
             identity.isRunnerRoot
@@ -41,42 +44,80 @@ struct ManagedDirectory {
         }
     }
 
-    /// Creates the directory if it is missing, empties a runtime directory, and returns the path.
-    func prepare() throws(RunStepFailure) -> String {
-        var components = self.components
-        let usualPath = ([self.base] + components).joined(separator: "/")
-        if !self.identity.isRunnerRoot {
-            components = self.base.fields(separatedBy: "/") + components
-        } else if !self.isOwned(below: self.base),
-            // A job keeps its files when an administrator takes it over from an operator. Root
-            // owns every parent that was made for an operator's job, so that proves nothing.
-            !self.identity.allowsRoot
-                || self.kind != .runtime && self.identity.userID != 0
-                    && self.isOwned(below: self.confinedBase)
-                    && access(usualPath, F_OK) != 0
-        {
-            components.insert(RunPlan.confinedDirectoryName, at: 0)
+    private var usualPath: String { ([self.base] + self.components).joined(separator: "/") }
+
+    /// Returns the directory below which the runner may create others, and the names from there on.
+    private func locate() -> (root: String, names: [String]) {
+        guard self.identity.isRunnerRoot else {
+            return ("", self.base.fields(separatedBy: "/") + self.components)
         }
-        var path = self.identity.isRunnerRoot ? self.base : ""
+        guard !self.isOwned(below: self.base) else { return (self.base, self.components) }
+        // A job keeps its files when an administrator takes it over from an operator. Root
+        // owns every parent that was made for an operator's job, so that proves nothing.
+        let isConfined =
+            !self.identity.allowsRoot
+            || (self.kind != .runtime && self.identity.userID != 0
+                && self.isOwned(below: self.confinedBase) && access(self.usualPath, F_OK) != 0)
+        return (self.base, (isConfined ? [RunPlan.confinedDirectoryName] : []) + self.components)
+    }
+
+    /// Opens the directory, which the caller must close, and returns its path.
+    ///
+    /// Without `creates`, a missing directory has no descriptor.
+    private func open(creates: Bool) throws(RunStepFailure) -> (descriptor: Int32?, path: String) {
+        let (root, names) = self.locate()
+        let wholePath = ([root] + names).joined(separator: "/")
+        var path = root
         var directory = try System.checkErrno(Glibc.open(path + "/", Self.flags), "open \(path)/")
-        defer { close(directory) }
-        for (index, name) in components.enumerated() {
+        for (index, name) in names.enumerated() {
             path += "/" + name
-            let next = try self.open(
-                name, in: directory, path, isLast: index == components.count - 1)
-            close(directory)
+            let parent = directory
+            defer { close(parent) }
+            let isLast = index == names.count - 1
+            guard
+                let next = try self.open(
+                    name, in: parent, path, isLast: isLast, creates: creates && !self.isUsed)
+            else {
+                guard !self.isUsed else { throw self.lostState(at: wholePath) }
+                return (nil, wholePath)
+            }
             directory = next
         }
-        if path != usualPath, self.identity.isRunnerRoot, !self.identity.allowsRoot {
-            JobLogPipeWriter.write(
-                "'\(self.field)' is \(path), because the job may not run as root; to use "
-                    + "\(usualPath), create it for user \(self.identity.userName)")
-        }
-        guard let status = System.status(of: directory), status.st_uid == self.identity.userID
-        else {
+        guard System.status(of: directory)?.st_uid == self.identity.userID else {
+            close(directory)
             throw RunStepFailure(
                 "the \(self.field) \(path) exists and does not belong to user "
-                    + "\(self.identity.userName); change its owner, or choose another name")
+                    + "\(self.identity.userName); change its owner, or choose another name",
+                obstacle: .denied)
+        }
+        return (directory, path)
+    }
+
+    private func lostState(at path: String) -> RunStepFailure {
+        RunStepFailure(
+            "the state_directory that the job has used is gone; stop the job and restore \(path), or to "
+                + "begin empty, run '\(shell: ["install", "-d", "-o", self.identity.userName, path])' on its host",
+            obstacle: .lostState)
+    }
+
+    /// Checks the directory like `prepare`, but changes nothing.
+    func inspect() throws(RunStepFailure) -> (path: String, exists: Bool) {
+        let (directory, path) = try self.open(creates: false)
+        if let directory { close(directory) }
+        return (path, directory != nil)
+    }
+
+    /// Creates the directory if it is missing, empties a runtime directory, and returns the path.
+    func prepare() throws(RunStepFailure) -> String {
+        let (directory, path) = try self.open(creates: true)
+        guard let directory, let status = System.status(of: directory) else {
+            throw RunStepFailure("the \(self.field) \(path) was removed while the job was starting")
+        }
+        defer { close(directory) }
+        if path != self.usualPath, self.identity.isRunnerRoot, !self.identity.allowsRoot {
+            JobLogPipeWriter.write(
+                "'\(self.field)' is \(path), because the job may not run as root; to use "
+                    + "\(self.usualPath), create it for user \(self.identity.userName)")
         }
         guard self.kind == .runtime else { return path }
         let empty = { () throws(RunStepFailure) in
@@ -108,8 +149,8 @@ struct ManagedDirectory {
     }
 
     private func open(
-        _ name: String, in parent: Int32, _ path: String, isLast: Bool
-    ) throws(RunStepFailure) -> Int32 {
+        _ name: String, in parent: Int32, _ path: String, isLast: Bool, creates: Bool
+    ) throws(RunStepFailure) -> Int32? {
         let isProtected = System.status(of: parent).map(Self.isRootOnly) == true
         let followsLinks = isProtected || !self.identity.isRunnerRoot
         // A link could lead to a directory that must not be emptied.
@@ -117,6 +158,7 @@ struct ManagedDirectory {
             Self.flags | (followsLinks && (self.kind != .runtime || !isLast) ? 0 : O_NOFOLLOW)
         var fd = openat(parent, name, flags)
         if fd < 0, errno == ENOENT {
+            guard creates else { return nil }
             let mask = umask(0o022)
             defer { umask(mask) }
             // On Ubuntu, the group `syslog` can write to /var/log.

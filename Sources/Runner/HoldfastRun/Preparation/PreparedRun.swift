@@ -23,8 +23,10 @@ struct PreparedRun {
     private(set) var environment: RunEnvironment
     private(set) var notifySocket: NotifySocket?
 
+    /// Checks the credentials of a run, and changes nothing outside this process.
     init(
-        _ spec: LaunchSpec, _ plan: RunnerPlan, cgroup: Int32?, sharesProcessGroup: Bool
+        unprepared spec: LaunchSpec, _ plan: RunnerPlan, cgroup: Int32? = nil,
+        sharesProcessGroup: Bool = false
     ) throws(RunStepFailure) {
         self.spec = spec
         self.plan = plan
@@ -40,20 +42,24 @@ struct PreparedRun {
         if let tag = getenv("HOLDFAST_GUARD_RUN") {
             self.environment.runnerEntries.append("HOLDFAST_GUARD_RUN=" + String(cString: tag))
         }
-        self.startAlarm()
-        defer { holdfast_run_set_alarm(0) }
         if plan.job.preStart.contains(where: { $0.runsAsRoot }) {
             try self.identity.requireRoot(for: "a 'pre_start' hook with 'user: root'")
         }
+    }
+
+    init(
+        _ spec: LaunchSpec, _ plan: RunnerPlan, cgroup: Int32?, sharesProcessGroup: Bool
+    ) throws(RunStepFailure) {
+        try self.init(
+            unprepared: spec, plan, cgroup: cgroup, sharesProcessGroup: sharesProcessGroup)
+        self.startAlarm()
+        defer { holdfast_run_set_alarm(0) }
         try CgroupLimits.apply(plan.job.limits, to: cgroup)
         try self.makeDirectories()
         if let path = plan.job.pidFile {
             try self.identity.withFileAccess { PIDFile.removeIfStale(path) }
         }
-        for file in plan.job.environmentFiles {
-            let reader = self.reader(of: file)
-            self.environment.files.append(try reader.read())
-        }
+        for file in plan.job.environmentFiles { try self.read(file) }
         let files = plan.job.environmentFiles
         if !files.isEmpty,
             let text = self.environment.completeAlertText(lastChange: {
@@ -82,6 +88,12 @@ struct PreparedRun {
         holdfast_run_set_alarm(UInt32(clamping: max(5, self.plan.readyTimeout.components.seconds)))
     }
 
+    /// Adds the variables of the next `env_file`.
+    mutating func read(_ file: RunPlan.EnvironmentFile) throws(RunStepFailure) {
+        let contents = try self.reader(of: file).read()
+        self.environment.files.append(contents)
+    }
+
     private func reader(of file: RunPlan.EnvironmentFile) -> EnvironmentFileReader {
         EnvironmentFileReader(
             file: file, identity: self.identity, rules: self.spec.programRules,
@@ -95,18 +107,28 @@ struct PreparedRun {
             for directory in self.plan.job.directories where directory.kind == kind {
                 paths.append(try ManagedDirectory(directory, self.plan, self.identity).prepare())
             }
-            guard let first = paths.first else { continue }
-            if kind == .state, self.plan.needsNetworkState,
-                let local = paths.first(where: { MountTable.isOnNetwork($0) != true })
-            {
-                throw RunStepFailure(
-                    "the state_directory \(local) is on a local disk; pin the job with 'hosts.require', mount "
-                        + "a network file system there, or use 'cache_directory'")
-            }
-            self.environment.runnerEntries.append(
-                kind.names.variable + "=" + paths.joined(separator: ":"))
-            if kind == .state, self.plan.startsInStateDirectory { self.directory = first }
+            for path in paths { try self.requireNetwork(for: kind, at: path) }
+            self.adopt(paths, as: kind)
         }
+    }
+
+    /// Throws if a state directory must be on a network file system, and is not.
+    func requireNetwork(for kind: RunPlan.Directory.Kind, at path: String) throws(RunStepFailure) {
+        guard kind == .state, self.plan.needsNetworkState else { return }
+        let isOnNetwork = MountTable.isOnNetwork(path)
+        guard isOnNetwork != true else { return }
+        throw RunStepFailure(
+            "the state_directory \(path) is on a local disk; pin the job with 'hosts.require', mount "
+                + "a network file system there, or use 'cache_directory'",
+            obstacle: isOnNetwork == nil ? .denied : .localDisk)
+    }
+
+    /// Tells the job where its directories of one kind are.
+    mutating func adopt(_ paths: [String], as kind: RunPlan.Directory.Kind) {
+        guard let first = paths.first else { return }
+        self.environment.runnerEntries.append(
+            kind.names.variable + "=" + paths.joined(separator: ":"))
+        if kind == .state, self.plan.startsInStateDirectory { self.directory = first }
     }
 
     /// Reads the environment files again, because a hook or an operator may have changed them.

@@ -48,33 +48,14 @@ struct RunnableCommand {
     /// - Returns: The failure, because a successful exec does not return.
     func execute(in run: PreparedRun, parent: Int32, willExecute: () -> Void = {}) -> RunStepFailure
     {
-        var launch = holdfast_launch()
-        launch.report = -1
-        launch.allowed_directories = Self.vector(run.spec.programRules.directories)
-        launch.forbidden_programs = Self.vector(run.spec.programRules.shells)
-        launch.arguments = Self.vector(self.arguments)
-        launch.environment = Self.vector(self.environment)
-        launch.directory = UnsafePointer(strdup(run.directory))
-        // The main process of a container is holdfast-run, which the guard has checked.
-        launch.needs_root_control =
-            (self.runsAsRoot || run.spec.userID == 0) && !(self.isMain && run.plan.isContainer)
+        var launch = self.launch(in: run)
         let path: String
         do throws(RunStepFailure) {
-            var identity = run.identity
-            if self.runsAsRoot {
-                try System.checkErrno(setgroups(0, nil), "set its groups")
-                try System.check(holdfast_run_set_user(0, 0), "switch to user root")
-            } else {
-                try identity.assume(parent: parent)
-            }
-            JobCredentials.tie(to: parent)
-            if self.runsAsRoot, run.spec.userID != 0, !holdfast_is_root_controlled(run.directory) {
-                // Interpreters and tools load files from the working directory.
+            try self.assumeUser(of: run, parent: parent)
+            if self.needsEmptyDirectory(in: run) {
                 try RunnerDirectory.enterEmptyDirectory(for: run.spec)
-            } else if holdfast_launch_enter_directory(&launch) < 0 {
-                let user = self.runsAsRoot ? "root" : identity.userName
-                let isRule = launch.failed_step == HOLDFAST_STEP_DIRECTORY_RULE.rawValue
-                throw self.failure(of: launch, isRule ? "" : " \(run.directory) as user \(user)")
+            } else {
+                try self.enterDirectory(of: run)
             }
             path = try self.findProgram()
             try run.ulimits.apply()
@@ -95,6 +76,67 @@ struct RunnableCommand {
         return failure
     }
 
+    private func launch(in run: PreparedRun) -> holdfast_launch {
+        var launch = holdfast_launch()
+        launch.report = -1
+        launch.allowed_directories = Self.vector(run.spec.programRules.directories)
+        launch.forbidden_programs = Self.vector(run.spec.programRules.shells)
+        launch.arguments = Self.vector(self.arguments)
+        launch.environment = Self.vector(self.environment)
+        // The main process of a container is holdfast-run, which the guard has checked.
+        launch.needs_root_control =
+            (self.runsAsRoot || run.spec.userID == 0) && !(self.isMain && run.plan.isContainer)
+        return launch
+    }
+
+    func assumeUser(of run: PreparedRun, parent: Int32) throws(RunStepFailure) {
+        var identity = run.identity
+        if self.runsAsRoot {
+            try System.checkErrno(setgroups(0, nil), "set its groups")
+            try System.check(holdfast_run_set_user(0, 0), "switch to user root")
+        } else {
+            try identity.assume(parent: parent)
+        }
+        JobCredentials.tie(to: parent)
+    }
+
+    /// Returns whether root must stay out of the job's directory, from which interpreters and tools load files.
+    func needsEmptyDirectory(in run: PreparedRun) -> Bool {
+        self.runsAsRoot && run.spec.userID != 0 && !holdfast_is_root_controlled(run.directory)
+    }
+
+    func enterDirectory(of run: PreparedRun) throws(RunStepFailure) {
+        var launch = holdfast_launch()
+        launch.report = -1
+        launch.allowed_directories = Self.vector(run.spec.programRules.directories)
+        launch.directory = UnsafePointer(strdup(run.directory))
+        guard holdfast_launch_enter_directory(&launch) < 0 else { return }
+        let user = self.runsAsRoot ? "root" : run.identity.userName
+        let isRule = launch.failed_step == HOLDFAST_STEP_DIRECTORY_RULE.rawValue
+        throw self.failure(of: launch, isRule ? "" : " \(run.directory) as user \(user)")
+    }
+
+    /// Applies the host's rules to the program that `findProgram` has found, as `execute` would.
+    func checkRules(for path: String, in run: PreparedRun) throws(RunStepFailure) {
+        var launch = self.launch(in: run)
+        launch.executable = UnsafePointer(strdup(path))
+        guard holdfast_launch_check_program(&launch) < 0 else { return }
+        var failure = self.failure(of: launch, "")
+        failure.lastLine = self.displayName
+        throw failure
+    }
+
+    /// The paths at which the program could be, in the order in which they are tried.
+    var candidates: [String] {
+        guard self.usesSearchPath else { return [self.program] }
+        return self.environment.flatMap {
+            $0.suffix(after: "PATH=")?.fields(separatedBy: ":") ?? []
+        }
+        .map { $0 + "/" + self.program }
+    }
+
+    var usesSearchPath: Bool { !self.program.utf8.contains(UInt8(ascii: "/")) }
+
     /// The name of the program, which omits any directory that came from PATH.
     private var displayName: String { RunDetails.truncated(self.arguments[0]) }
 
@@ -102,25 +144,27 @@ struct RunnableCommand {
         let step = LaunchStep(rawValue: UInt8(truncatingIfNeeded: launch.failed_step)) ?? .execute
         let reason = step == .execute || step == .directory ? ": " + System.text(launch.error) : ""
         let action = step == .execute && !self.isMain ? "execute the command" : step.description
+        let isRule = step == .programRule || step == .shellRule || step == .directoryRule
         return RunStepFailure(
             "cannot " + action + detail + reason,
-            cause: step == .execute && !self.isMain ? nil : step.failureCause)
+            cause: step == .execute && !self.isMain ? nil : step.failureCause,
+            obstacle: isRule ? .forbidden : LaunchObstacle(errorNumber: launch.error))
     }
 
-    private func findProgram() throws(RunStepFailure) -> String {
-        guard !self.program.utf8.contains(UInt8(ascii: "/")) else { return self.program }
-        for entry in self.environment {
-            for directory in entry.suffix(after: "PATH=")?.fields(separatedBy: ":") ?? [] {
-                let path = directory + "/" + self.program
-                var status = stat()
-                if stat(path, &status) == 0, status.type == S_IFREG, status.st_mode & 0o111 != 0 {
-                    return path
-                }
+    func findProgram() throws(RunStepFailure) -> String {
+        guard self.usesSearchPath else { return self.program }
+        var obstacle = LaunchObstacle.missing
+        for path in self.candidates {
+            var status = stat()
+            if stat(path, &status) < 0 {
+                if errno == EACCES { obstacle = .denied }
+            } else if status.type == S_IFREG, status.st_mode & 0o111 != 0 {
+                return path
             }
         }
         throw RunStepFailure(
             "\(self.isMain ? "its" : "the") program was not found in PATH",
-            lastLine: self.displayName, cause: self.isMain ? .program : nil)
+            lastLine: self.displayName, cause: self.isMain ? .program : nil, obstacle: obstacle)
     }
 
     /// Returns a null-terminated array of C strings, which lives until the exec or the exit.

@@ -67,6 +67,8 @@ package struct RunnerPlan: Hashable, Sendable {
     package var refusesUnclearVariables = false
     /// Whether other jobs have the same account, so that it may get no variables that it could not read itself.
     package var sharesAccount = false
+    /// The names of the state directories that the job has used here, and that must therefore exist (C46).
+    package var usedStateDirectories: [String] = []
 
     /// Creates the plan of a service without a listener.
     ///
@@ -120,6 +122,9 @@ extension RunnerPlan {
             set: { $0.refusesUnclearVariables = $1 }),
         .init(
             129, .bool, default: false, get: { $0.sharesAccount }, set: { $0.sharesAccount = $1 }),
+        .init(
+            130, .list(of: .text(), limit: Limits.guardFrameBytes), default: [],
+            get: { $0.usedStateDirectories }, set: { $0.usedStateDirectories = $1 }),
     ]
 
     package var bytes: [UInt8] {

@@ -4,8 +4,8 @@ import HoldfastAPISupport
 import HoldfastCore
 import HoldfastJSON
 import HoldfastJSONEncoder
-import HoldfastLinux
 import HoldfastRecords
+import HoldfastRunCore
 import HoldfastSpec
 import NIOCore
 import NIOPosix
@@ -23,7 +23,11 @@ struct PrerequisiteTests {
         }
     }
 
-    /// Returns the problems of one job on this machine, which has no cgroup controllers.
+    private static func launch(_ job: String) throws -> RehearsedLaunch {
+        RehearsedLaunch(try Self.jobs("  a: {\(job)}")[0].1)
+    }
+
+    /// Returns the problems that the real runner finds with one job on this machine, which has no cgroup controllers.
     private static func problems(
         _ job: String, users: HostConfiguration.AllowedUsers = .any,
         allow: HostConfiguration.JobRestrictions = .init()
@@ -31,11 +35,14 @@ struct PrerequisiteTests {
         let configuration = HostConfiguration(
             name: try HostName("h1"), dataDirectory: "/", logsDirectory: "/", socket: "",
             guardSocket: "", listen: nil, users: users, allow: allow)
+        let runner = try JobSpec.runnerPath()
         let inspector = PrerequisiteInspector(
+            host: configuration.name,
             policy: HostJobLaunchPolicy(configuration, agentUserID: getuid()),
-            guardProcessID: getpid(), containment: .subreaper)
-        let needs = try Self.jobs("  a: {\(job)}")[0].1.prerequisites.map(\.prerequisite)
-        return inspector.problems(with: needs).compactMap { $0?.text }.joined(separator: "; ")
+            guardProcessID: getpid(), containment: .subreaper
+        ) { CallerRehearsal.rehearse($0, runner: runner) }
+        let problems = try #require(inspector.problems(with: [try Self.launch(job)])[0])
+        return problems.map(\.text).joined(separator: "; ")
     }
 
     @Test(
@@ -44,7 +51,10 @@ struct PrerequisiteTests {
             ("command: [/no/x]", "command '/no/x' does not exist"),
             ("shell: exec /no/x --flag", "command '/no/x' does not exist"),
             ("command: [/etc/passwd]", "command '/etc/passwd' is not executable"),
-            ("command: [sh], env: {PATH: /no}", "command 'sh' was not found in /no"),
+            (
+                "command: [sh], env: {PATH: /no}",
+                "command 'sh' was not found in the PATH set in the job's 'env'"
+            ),
             ("command: [sh], user: no-such", "user 'no-such' does not exist"),
             ("command: [sh], group: no-such", "group 'no-such' does not exist"),
             ("command: [sh], directory: /no, pre_start: [sh]", "directory '/no' does not exist"),
@@ -61,11 +71,8 @@ struct PrerequisiteTests {
     @Test(
         "Nothing is reported that the launch may provide",
         arguments: [
-            "command: [/no/x], pre_start: [sh], env_file: /no/env",
-            "command: [no-such], env_file: /etc/passwd",
-            "command: [x], env: {PATH: bin}, state_directory: no-such, hosts: {require: {host: h1}}",
+            "command: [/no/x], pre_start: [sh]",
             "command: [sh], state_directory: no-such, directory: /var/lib/no-such, hosts: {require: {host: h1}}",
-            "command: [/run/no-such/x], runtime_directory: no-such",
             "shell: /no/x || true", "shell: /no/$NAME", "queue: {}",
         ])
     func inconclusive(job: String) throws {
@@ -80,28 +87,34 @@ struct PrerequisiteTests {
         let allow = HostConfiguration.JobRestrictions(directories: ["/usr/bin", "/bin"])
         #expect(try Self.problems("command: [/bin/sleep]", allow: allow) == "")
         #expect(
-            try Self.problems("command: [sleep], directory: /etc, env: {LD_X: a}", allow: allow)
-                == "variable LD_X is not allowed by 'allow.env'; "
-                + "directory '/etc' is not allowed by 'allow.directories'")
+            try Self.problems("command: [sleep], env: {LD_X: a}", allow: allow)
+                == "variable LD_X is not allowed by 'allow.env'")
+        #expect(
+            try Self.problems("command: [sleep], directory: /etc", allow: allow).contains(
+                "allow.directories"))
     }
 
-    @Test("A path counts only if the agent and the guard have the same mount there")
-    func sandbox() throws {
-        let root = try TemporaryTestDirectory.make("view")
-        defer { TemporaryTestDirectory.remove(root) }
-        #expect(symlink("private/x", root + "/link") == 0)
-        let shared = "9 2 8:2 / /no rw - ext4 b rw\n2 1 8:1 / / rw - ext4 a rw\n"
-        let sandbox = """
-            3 2 8:1 /systemd-private-1 \(root)/private rw - ext4 a rw
-            4 2 8:1 /usr /usr ro - ext4 a rw
-            """
-        let view = JobFileSystemView { (MountTable(shared + sandbox), MountTable(shared)) }
-        #expect(["/no/x", "/usr/no/x", root + "/x", "/"].allSatisfy(view.isVisible))
+    @Test(
+        "Jobs that differ only in arguments, secrets and times have one launch, which holds no secret"
+    )
+    func reduction() throws {
+        let one = try Self.launch("command: [/a, one], env: {TOKEN: first}, schedule: {every: 1h}")
         #expect(
-            ![root + "/private/x", root + "/link", root + "/link/y"].contains(where: view.isVisible)
-        )
-        let blind = JobFileSystemView { (MountTable(shared), nil) }
-        #expect(blind.isVisible("/no/x") && !blind.isVisible("/tmp/no/x"))
+            try one
+                == Self.launch("command: [/a, two], env: {TOKEN: second}, schedule: {every: 2h}"))
+        #expect(one.spec?.environment.map(\.value) == [""] && one.spec?.command == ["/a"])
+    }
+
+    @Test(
+        "A shell's first program is required only if its failure fails the line",
+        arguments: [
+            ("/a --flag 2>&1", true), ("exec /a && b", true), ("/a ; b", false), ("/a | b", false),
+            ("/a & wait", false),
+        ])
+    func shellLines(line: String, isRequired: Bool) {
+        let launch = RehearsedLaunch(JobSpec(command: ["/bin/sh", "-c", line]))
+        #expect(
+            launch.programs.last?.name == "/a" && launch.programs.last?.isRequired == isRequired)
     }
 
     @Test("Equal jobs are asked about once and reported together, with their eligible hosts only")
@@ -114,14 +127,18 @@ struct PrerequisiteTests {
             """)
         jobs += try (1...2000).map { (try Key("j\($0)"), JobSpec(command: ["/no/x"])) }
         var survey = PrerequisiteSurvey(jobs, hosts: hosts.map { .init(host: $0, labels: []) })
-        #expect(survey.questions[hosts[1]]?.count == 5)
-        for path in ["/no/own", "/no/x"] {
+        #expect(survey.questions[hosts[1]]?.count == 2)
+        for (job, path) in [(0, "/no/own"), (2, "/no/x")] {
             for host in hosts.dropFirst() {
-                survey.problems[host, default: [:]][
-                    .program(path, searchPath: nil, directory: nil)] =
-                    .init(text: "no \(path)")
+                survey.record(
+                    [.init(.command, .missing, "no \(path)")], of: RehearsedLaunch(jobs[job].1),
+                    on: host)
             }
         }
+        #expect(survey.commonProblem(ofJob: 2, where: \.isFatal)?.text == "no /no/x")
+        #expect(survey.commonProblem(ofJob: 1, where: \.isFatal) == nil)
+        survey.record([], of: RehearsedLaunch(jobs[2].1), on: hosts[0])
+        #expect(survey.commonProblem(ofJob: 2, where: \.isFatal) == nil)
         let others = "jobs 'j1', 'j2', 'j3' and 1997 more cannot run on h2, h3: "
         let own = "job 'own' cannot run on h2, h3: no /no/own"
         #expect(survey.report(for: nil).missing.map(\.text) == [own, others + "no /no/x"])
@@ -132,66 +149,109 @@ struct PrerequisiteTests {
                 == [own, others + "the program in 'command' is missing or unusable"])
     }
 
+    /// A responder on an event loop, with `inspect` in place of the runner.
+    private struct Responder {
+        let loop = MultiThreadedEventLoopGroup.singleton.next()
+        let responder: NIOLoopBound<PrerequisiteResponder>
+        let inspect: PrerequisiteResponder.Inspect
+
+        init(
+            timeout: TimeAmount, passLifetime: TimeAmount,
+            _ inspect: @escaping PrerequisiteResponder.Inspect
+        ) async throws {
+            self.inspect = inspect
+            self.responder = try await self.loop.submit { [loop = self.loop] in
+                NIOLoopBound(
+                    PrerequisiteResponder(
+                        pool: BlockingWorkPool(loop: loop), loop: loop, timeout: timeout,
+                        passLifetime: passLifetime),
+                    eventLoop: loop)
+            }.get()
+        }
+
+        func ask(_ programs: [String], acceptsRecentPass: Bool = false) async throws -> [Int:
+            [PrerequisiteQuery.Problem]]
+        {
+            var query = PrerequisiteQuery(programs.map { RehearsedLaunch(JobSpec(command: [$0])) })
+            query.acceptsRecentPass = acceptsRecentPass
+            let promise = self.loop.makePromise(of: PrerequisiteQuery.Answer.self)
+            self.loop.execute { [query, responder, inspect] in
+                responder.value.answer(query, using: inspect, promise.succeed)
+            }
+            return try await promise.futureResult.get().verdicts
+        }
+    }
+
+    private final class Probe: Sendable {
+        let count = Atomic(0)
+        let isOver = Atomic(false)
+    }
+
     @Test("A file system that hangs takes one thread, and hides no other path")
     func hangingFileSystem() async throws {
-        final class Hang: Sendable {
-            let count = Atomic(0)
-            let isOver = Atomic(false)
-        }
-        let (hang, loop) = (Hang(), MultiThreadedEventLoopGroup.singleton.next())
+        let hang = Probe()
         defer { hang.isOver.store(true, ordering: .relaxed) }
-        let responder = try await loop.submit {
-            NIOLoopBound(
-                PrerequisiteResponder(
-                    pool: BlockingWorkPool(loop: loop), loop: loop, timeout: .milliseconds(700)),
-                eventLoop: loop)
-        }.get()
-        func ask() async throws -> PrerequisiteQuery.Answer {
-            let promise = loop.makePromise(of: PrerequisiteQuery.Answer.self)
-            loop.execute {
-                responder.value.answer(
-                    [.file("/mnt/nfs/a"), .file("/mnt/nfs/b"), .file("/opt/x")],
-                    using: { group in
-                        if group.count == 2 { hang.count.add(1, ordering: .relaxed) }
-                        for _ in 0..<6000
-                        where group.count == 2 && !hang.isOver.load(ordering: .relaxed) {
-                            usleep(10_000)
-                        }
-                        return group.map { _ in .init(text: "missing") }
-                    }, promise.succeed)
+        let responder = try await Responder(timeout: .milliseconds(700), passLifetime: .minutes(10))
+        { group in
+            if group.count == 2 { hang.count.add(1, ordering: .relaxed) }
+            for _ in 0..<6000 where group.count == 2 && !hang.isOver.load(ordering: .relaxed) {
+                usleep(10_000)
             }
-            return try await promise.futureResult.get()
+            return group.map { _ in [] }
         }
-        func waitFor(_ condition: (PrerequisiteQuery.Answer) -> Bool) async throws {
+        func waitFor(_ indices: [Int]) async throws {
             for _ in 0..<500 {
-                if condition(try await ask()) { return }
+                if try await responder.ask(["/mnt/nfs/a", "/mnt/nfs/b", "/opt/x"]).keys.sorted()
+                    == indices
+                {
+                    return
+                }
                 try await Task.sleep(for: .milliseconds(20))
             }
             Issue.record("no such answer")
         }
-        for _ in 0..<3 { try await waitFor { !$0.isComplete && Array($0.problems.keys) == [2] } }
+        for _ in 0..<3 { try await waitFor([2]) }
         #expect(hang.count.load(ordering: .relaxed) == 1)
         hang.isOver.store(true, ordering: .relaxed)
-        try await waitFor { $0.isComplete && $0.problems.count == 3 }
+        try await waitFor([0, 1, 2])
+    }
+
+    @Test(
+        "For status, a pass lasts for its lifetime, and a failure is rehearsed each time",
+        arguments: [false, true])
+    func recentPasses(expires: Bool) async throws {
+        let probe = Probe()
+        let responder = try await Responder(
+            timeout: .seconds(60), passLifetime: expires ? .zero : .minutes(10)
+        ) { group in
+            probe.count.add(1, ordering: .relaxed)
+            return group.map { _ in
+                probe.isOver.load(ordering: .relaxed) ? [.init(.command, .missing, "gone")] : []
+            }
+        }
+        func hasProblem(forStatus: Bool) async throws -> Bool {
+            try await responder.ask(["/a"], acceptsRecentPass: forStatus)[0]?.isEmpty == false
+        }
+        for _ in 0..<3 { #expect(try await !hasProblem(forStatus: true)) }
+        #expect(probe.count.load(ordering: .relaxed) == (expires ? 3 : 1))
+        probe.isOver.store(true, ordering: .relaxed)
+        for forStatus in [false, true] { #expect(try await hasProblem(forStatus: forStatus)) }
+        probe.isOver.store(false, ordering: .relaxed)
+        #expect(try await !hasProblem(forStatus: true))
     }
 
     @Test("Messages survive a round trip, and a query fits in a request")
     func messages() throws {
-        let all: [Prerequisite] = [
-            .user("a"), .group("b"), .account(user: nil, group: "c"), .variable("A="),
-            .directory("/d"), .program("e", searchPath: "bin", directory: "/f"),
-            .scriptProgram("/g"), .file("/h"), .controller("cpu"),
-        ]
-        let answer = PrerequisiteQuery.Answer(
-            problems: [3: .init(text: "no", isForbidden: true)], isComplete: false)
+        let all = [try Self.launch("command: [a], user: b, env_file: /c, on_failure: [/d]")]
+        var answer = PrerequisiteQuery.Answer()
+        answer.verdicts = [0: [], 3: [.init(.user, .forbidden, "no")]]
         let query = try JSON.encode(PrerequisiteQuery(firstOf: all[...]))
         #expect(
-            try JSON.decode(PrerequisiteQuery.self, from: query, isStrict: true).prerequisites
-                == all)
+            try JSON.decode(PrerequisiteQuery.self, from: query, isStrict: true).launches == all)
         #expect(try JSON.decode(PrerequisiteQuery.Answer.self, from: JSON.encode(answer)) == answer)
-        let long = Prerequisite.file(String(repeating: "\u{1}", count: 90_000))
+        let long = RehearsedLaunch(JobSpec(command: [String(repeating: "\u{1}", count: 90_000)]))
         let page = PrerequisiteQuery(firstOf: Array(repeating: long, count: 50)[...])
-        #expect(page.prerequisites.count == 3)
+        #expect(page.launches.count == 2)
         #expect(try JSON.encode(page).count < AnyEndpoint.localPrerequisites.maxBodyBytes)
     }
 }

@@ -198,9 +198,9 @@ final class DeploymentTests {
         #expect(try self.run(command, status: 64).contains("  mail\n"))
         for _ in 1...2 { try self.run(command + " --yes") }
         #expect(try self.keys() == ["mailer", "web"])
-        #expect(try self.hint("apply r2") == "apply r2 --set web-jobs")
+        #expect(try self.run("apply r1", status: 65).contains("add the line 'set: NAME'"))
         #expect(
-            try self.run("apply r1 --set web-jobs --adopt typo", status: 65).contains(
+            try self.run("apply r2/web.yaml r1/mail.yaml --adopt typo", status: 65).contains(
                 "no job belongs"))
     }
 
@@ -240,6 +240,32 @@ final class DeploymentTests {
         #expect(try self.keys() == ["old@1", "old@2"])
     }
 
+    /// Applies a job as another host would, whose files have other sets.
+    private func apply(_ key: String, inSet set: String) throws {
+        let body =
+            #"{"jobs": [{"key": "\#(key)", "set": "\#(set)", "job": {"command": ["/bin/true"], "start": "on-demand"}}]}"#
+        try #require(try self.server.send("PUT /v1/jobs", body: Array(body.utf8)).status == 200)
+        try TestServer.poll(for: "the job") { try self.keys().contains(key) }
+    }
+
+    @Test(
+        "C41: A file that names its set takes another host's jobs of its path only if it declares one of them"
+    )
+    func formerSetOfOtherHost() throws {
+        try self.apply("a", inSet: "elsewhere:\(self.directory)/jobs.yaml")
+        func write(_ key: String, set: String) throws {
+            try self.write(
+                "{version: 1, set: \(set), jobs: {\(key): {command: [/bin/true], start: on-demand}}}",
+                to: "jobs.yaml")
+        }
+        for (key, set) in [("b", "mine"), ("a", "theirs")] {
+            try write(key, set: set)
+            try self.run("apply jobs.yaml")
+            #expect(try self.run("revisions \(key)").hasSuffix("set: \(set)\n"))
+        }
+        #expect(try self.keys() == ["a", "b"])
+    }
+
     @Test("C41: A file changes the job of another only with both files")
     func takeover() throws {
         for name in ["shop", "blog"] {
@@ -252,7 +278,8 @@ final class DeploymentTests {
         #expect(try self.pool() == "blog")
         // The same path on another host is the same set, but only --adopt drops that host's jobs.
         let elsewhere = "elsewhere:\(self.directory)/blog/jobs.yaml"
-        try self.run("apply blog/jobs.yaml --set \(elsewhere)")
+        try self.run("delete backup")
+        try self.apply("backup", inSet: elsewhere)
         try self.write("blog/jobs.yaml", jobs: "{feed: {}}")
         #expect(try self.hint("apply blog/jobs.yaml --prune").hasSuffix("--adopt \(elsewhere)"))
         try self.write("blog/jobs.yaml", jobs: "{backup: {}}")
@@ -366,7 +393,7 @@ final class DeploymentTests {
         ] {
             try self.write("[remote \"origin\"]\n\turl = \(url)\n", to: "\(clone)/.git/config")
             try self.write("\(clone)/prod/a.yaml", jobs: "{\(clone): {}}")
-            try self.run("apply --prune --yes \(clone)/prod")
+            try self.run("apply \(clone == "y" ? "--prune --yes " : "")\(clone)/prod")
         }
         #expect(try self.keys() == ["y"])
         #expect(try self.run("revisions y").hasSuffix("set: example.com/ops/jobs:prod/a.yaml\n"))

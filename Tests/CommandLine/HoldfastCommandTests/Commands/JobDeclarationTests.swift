@@ -115,9 +115,9 @@ struct JobDeclarationTests {
             access: APIAuthorizationPolicy(agentUserID: getuid(), operatorGroupID: 8))
         defer { server.stop() }
         let path = try server.serve(as: APIClientIdentity(userID: 7, groupID: 8))
-        func status(_ fields: String, on path: String?) throws -> Int {
+        func status(_ fields: String, on path: String?, key: String = "a") throws -> Int {
             let job = #"{"command": ["/bin/true"], "start": "on-demand", \#(fields)}"#
-            let body = #"{"jobs": [{"key": "a", "job": \#(job)}]}"#
+            let body = #"{"jobs": [{"key": "\#(key)", "job": \#(job)}]}"#
             return try server.send("PUT /v1/jobs", body: Array(body.utf8), on: path).status
         }
         for fields in [
@@ -128,6 +128,6 @@ struct JobDeclarationTests {
             #expect(try status(fields, on: nil) == 200, "\(fields)")
         }
         let allowed = #""pre_start": "id", "capabilities": [], "ulimits": {"nofile": 65536}"#
-        #expect(try status(allowed, on: path) == 200)
+        #expect(try status(allowed, on: path, key: "b") == 200)
     }
 }

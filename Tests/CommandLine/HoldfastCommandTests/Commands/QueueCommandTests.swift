@@ -61,8 +61,8 @@ struct QueueCommandTests {
     @Test("The key of a failed task is refused, unless --again replaces the task")
     func failedKey() throws {
         try CommandTests.withServer { server in
-            try server.apply(["q"], #"{"queue":{},"user":"no-such-user"}"#)
-            try Self.expect("queue add q --key a -- /bin/true", 0, on: server)
+            try server.apply(["q"], #"{"queue":{}}"#)
+            try Self.expect("queue add q --key a -- no-such-program", 0, on: server)
             try Self.expect("queue wait q a --timeout 60s", 1, "a failed", on: server)
             try Self.expect("queue wait q", 1, "1 failed", on: server)
             try Self.expect("queue add q --key a -- /bin/true", 1, "--again", on: server)

@@ -190,7 +190,13 @@ extension EndToEndTests {
                     prints: "unchanged")
                 try cluster.retryUntilSuccess("\(Self.bob) holdfast reload web")
                 let attack = ", reload: {command: touch /etc/mark}, on_failure: touch /etc/mark"
+                try cluster.expectCommand(
+                    Self.apply("web", service + attack, as: Self.bob), status: 65,
+                    prints: "would run as root")
+                // The change gets through while the stored definition cannot be launched either.
+                try cluster.expectCommand("sed -i s/^super:/hidden:/ /etc/passwd", at: h2)
                 try cluster.expectCommand(Self.apply("web", service + attack, as: Self.bob))
+                try cluster.expectCommand("sed -i s/^hidden:/super:/ /etc/passwd", at: h2)
                 try cluster.expectCommand(
                     "! \(Self.bob) holdfast reload web", prints: "holdfast restart web")
                 try cluster.expectCommand("! \(Self.bob) holdfast alert test web")

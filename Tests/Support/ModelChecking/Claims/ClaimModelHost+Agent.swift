@@ -72,7 +72,7 @@ extension ClaimModelHost {
                 self.runs.discardClaims()
             }
         case .adopted, .renewed, .fenced, .shuttingDown, .attachment, .stuck, .stopping, .status,
-            .controlled:
+            .controlled, .rehearsed:
             break
         }
     }

@@ -123,7 +123,7 @@ extension ClaimModelHost {
     private mutating func report(_ report: GuardReport) {
         switch report {
         case .adopted, .renewed, .fenced, .shuttingDown, .attachment, .stuck, .stopping, .status,
-            .controlled:
+            .controlled, .rehearsed:
             break
         case .hello, .launched, .refused, .launchFailed, .exited, .revoked, .retired:
             self.toAgent.append(report)

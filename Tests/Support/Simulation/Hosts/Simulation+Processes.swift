@@ -259,6 +259,7 @@ extension GuardRequest {
         case .acknowledge(let name): "acknowledge \(name)"
         case .retire(let epoch): "retire \(epoch)"
         case .control(let name, _, let control): "control \(name): \(control)"
+        case .rehearse: "rehearse"
         case .setDependencies(let name, let hashes): "\(name) has \(hashes.count) dependencies"
         case .attachment(let request): "\(request)"
         }
@@ -283,6 +284,7 @@ extension GuardReport {
         case .fenced(let epoch): "fenced \(epoch)"
         case .shuttingDown: "ending"
         case .stopping(let name): "stopping \(name)"
+        case .rehearsed: "rehearsed"
         case .stuck(let names): "stuck \(names)"
         case .status(let name, let status): "\(name) is \(status.isReady ? "ready" : "starting")"
         case .controlled(let name, _, let result): "controlled \(name): \(result)"

@@ -33,6 +33,10 @@ struct DeploymentCheckerState: Sendable {
     var readySince: [Key: VirtualTime] = [:]
     /// The commands of each job under which a run has worked or succeeded.
     var provenCommands: [Key: Set<[String]>] = [:]
+    /// The command of each job's latest successful run.
+    var lastSuccesses: [Key: [String]] = [:]
+    /// The command of each migration that a rollback has replaced after its success, until the next run.
+    var rolledBackSuccesses: [Key: [String]] = [:]
     var succeededSteps: Set<Step> = []
     /// When a changed job has first failed in each deployment.
     var failedAt: [UInt64: VirtualTime] = [:]
@@ -45,6 +49,7 @@ struct DeploymentCheckerState: Sendable {
         self.ledger = DeploymentLedger(in: nil)
         self.records = [:]
         self.latest = [:]
+        self.rolledBackSuccesses = [:]
         self.rollbacks = RollbackCheckerState()
         self.hasInterference = true
     }
@@ -127,7 +132,7 @@ extension InvariantChecker {
             if record.job?.spec.command != spec.command {
                 self.fail(.successIsTrue, "\(row.summary), but \(job.key) lacks its definition")
             }
-            guard !self.deployments.hasInterference, spec.kind.isAwaitedUntilReady,
+            guard !self.deployments.hasInterference, !spec.isDeclaredMigration,
                 record.fence == row.number,
                 record.mark?.attempt.change != .keep, record.mark?.attempt.note == nil
             else { continue }
@@ -185,6 +190,10 @@ extension InvariantChecker {
             let command = record.job?.spec.command
         {
             self.deployments.provenCommands[key, default: []].insert(command)
+            self.deployments.lastSuccesses[key] = command
+        }
+        if before.job == nil || before.token > before.definitionToken || before.shouldRun {
+            self.deployments.rolledBackSuccesses[key] = nil
         }
         if key.template != nil, !self.deployments.hasInterference,
             let problem = self.deployments.pool.observe(name, record, at: self.now)
@@ -214,7 +223,7 @@ extension InvariantChecker {
         let isChanged =
             record.job?.spec != before.job?.spec || record.job?.generation != before.job?.generation
         guard isChanged else { return }
-        if !self.deployments.hasInterference, before.job?.spec.restart.condition == .never,
+        if !self.deployments.hasInterference, before.job?.spec.isDeclaredMigration == true,
             before.shouldRun,
             before.holder != nil, before.holder?.nonce == record.holder?.nonce,
             record.job?.generation != before.job?.generation
@@ -267,15 +276,8 @@ extension InvariantChecker {
             self.fail(.deploymentIsHarmless, "\(name) raises the role of \(key)")
         }
         let isRollback = row.options.kind == .undo || mark.isRevert
-        if spec.restart.condition == .never, spec.command != before.job?.spec.command,
-            record.job?.isWanted == true
-        {
-            let runs = record.shouldRun || record.token > before.token
-            if runs == isRollback {
-                self.fail(
-                    .deploymentIsHarmless,
-                    "\(name) \(runs ? "repeats" : "skips") the migration \(key)")
-            }
+        if spec.isDeclaredMigration, spec.command != before.job?.spec.command {
+            self.checkRun(ofMigration: key, from: before, to: record, isRollback: isRollback, name)
         }
         guard before.job != nil, !isRollback else { return }
         if self.deployments.isCalm, row.isLaunched,
@@ -289,7 +291,7 @@ extension InvariantChecker {
                 let command = other.job?.spec.command
             else { continue }
             let isProven =
-                other.job?.spec.kind.isDoneAfterSuccess == true
+                other.job?.spec.isDeclaredMigration == true
                 ? self.deployments.provenCommands[dependency]?.contains(command) == true
                     || other.mark?.isRevert == true
                 : other.fence < mark.number
@@ -300,5 +302,31 @@ extension InvariantChecker {
                     .successIsTrue, "\(name) changes \(key) before \(dependency) has succeeded")
             }
         }
+    }
+
+    /// Checks that changed work runs, unless a rollback restores it, or its success has just been rolled back.
+    private mutating func checkRun(
+        ofMigration key: Key, from before: KeyRecord, to record: KeyRecord, isRollback: Bool,
+        _ name: String
+    ) {
+        let command = record.job?.spec.command
+        let mustSkip = isRollback || self.deployments.rolledBackSuccesses[key] == command
+        let maySkip =
+            mustSkip
+            || (before.lastOutcome == nil && self.deployments.lastSuccesses[key] == command)
+        if isRollback, before.isComplete, before.lastOutcome?.status == .succeeded {
+            self.deployments.rolledBackSuccesses[key] = before.job?.spec.command
+        }
+        let runs = record.shouldRun || record.token > before.token
+        guard record.job?.isWanted == true, runs ? mustSkip : !maySkip else { return }
+        self.fail(
+            .deploymentIsHarmless, "\(name) \(runs ? "repeats" : "skips") the migration \(key)")
+    }
+}
+
+extension JobSpec {
+    /// Whether the job's own fields make it a migration, as its user would read them (C45).
+    fileprivate var isDeclaredMigration: Bool {
+        self.type == .once || (self.type == nil && self.restart.condition == .never)
     }
 }

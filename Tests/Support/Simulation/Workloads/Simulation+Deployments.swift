@@ -132,6 +132,10 @@ extension Simulation {
         (spec.environment, spec.successCodes) = (
             behavior.environment, JobSpec(command: ["job"]).successCodes
         )
+        if self.uniqueCounter % 3 == 0 {
+            spec.type = .service
+            spec.restart.condition = .onFailure
+        }
         if !isGood, self.random.chance(0.1) {
             spec.placement.require = [.init(name: "gpu", value: "yes")]
         }
@@ -142,6 +146,10 @@ extension Simulation {
         self.uniqueCounter += 1
         var spec = JobSpec(command: ["job", "\(self.uniqueCounter)"])
         (spec.restart, spec.stop.grace) = (RestartPolicy(condition: .never), .seconds(1))
+        if self.uniqueCounter % 3 == 0 {
+            spec.type = .once
+            spec.restart.condition = isGood ? .onFailure : .onHostLoss
+        }
         spec.environment = SimulatedJobBehavior(exitCode: isGood ? 0 : 1).environment
         return spec
     }
