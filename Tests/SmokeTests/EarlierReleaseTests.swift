@@ -86,6 +86,29 @@ struct EarlierReleaseTests {
     }
 
     @Test(
+        "C35, C46: What rc4 has run is neither repeated by a retry, nor begun again on empty state")
+    func stateOfRC4() throws {
+        try Cluster.run(.init(size: 1, leaseSeconds: 10)) { cluster in
+            try cluster.hosts[0].start()
+            try cluster.hosts[0].waitUntilResponding()
+            try cluster.expectCommand(
+                "cp \(Self.directory)/1.0.0-rc4/state.* . && holdfast init test --from state.backup"
+            )
+            try cluster.retryUntilSuccess("holdfast recover --name test")
+            try cluster.retryUntilSuccess(
+                "holdfast logs service | grep 'holdfast-test-service is gone'")
+            let said = try cluster.expectCommand(
+                "holdfast check --cluster state.yaml", status: 1,
+                prints: "holdfast-test-service is gone",
+                "holdfast-test-tick is gone")
+            #expect(!said.contains("unused"))
+            try cluster.expectCommand(
+                "holdfast get migrate | sed /command/s/1/2/ | holdfast apply - --yes",
+                prints: "not run again")
+        }
+    }
+
+    @Test(
         "C42: What 'get' prints for the jobs of rc3 is accepted, although 'check' finds errors in it"
     )
     func hazardsOfRC3() throws {

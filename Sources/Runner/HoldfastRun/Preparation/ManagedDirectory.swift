@@ -95,7 +95,7 @@ struct ManagedDirectory {
 
     private func lostState(at path: String) -> RunStepFailure {
         RunStepFailure(
-            "the state_directory that the job has used is gone; stop the job and restore \(path), or to "
+            "the state_directory \(path) is gone; stop the job and restore it, or to "
                 + "begin empty, run '\(shell: ["install", "-d", "-o", self.identity.userName, path])' on its host",
             obstacle: .lostState)
     }

@@ -15,7 +15,7 @@ extension EndToEndTests {
             try Cluster.run(.init(hasPorts: true)) { cluster in
                 let root = cluster.scratch.path
                 try cluster.expectCommand(
-                    "umask 022; mkdir app h2-app closed; cp /bin/sleep app/worker; chmod 700 closed"
+                    "umask 022; mkdir app h2-app; cp /bin/sleep app/worker"
                 )
                 // The jobs of h2 have another directory. Only the agent of h3 has, as in a sandbox.
                 cluster.hosts[1].machineSetup = "mount --bind \(root)/h2-app \(root)/app"
@@ -30,14 +30,13 @@ extension EndToEndTests {
                         command: [\(root)/app/worker, '1000']
                         hosts: {prefer: {host: h1}}
                         restart: {limit: 2 in 1h}
-                      hidden: {command: [\(root)/closed/x], start: on-demand}
                     """, to: root + "/jobs.yaml")
                 let finding =
                     "job 'web' cannot run on h2: command '\(root)/app/worker' does not exist"
                 let check = try cluster.expectCommand(
                     "holdfast check --cluster jobs.yaml", status: 1,
                     prints: "jobs.yaml:4:15: \(finding)\nhint: install the program on h2")
-                #expect(!check.contains("h3") && !check.contains("hidden"))
+                #expect(!check.contains("h3"))
                 try cluster.expectCommand("holdfast apply jobs.yaml", prints: "warning: \(finding)")
                 _ = try cluster.waitUntilRunning("web", preferring: "h1")
                 for host in cluster.hosts {

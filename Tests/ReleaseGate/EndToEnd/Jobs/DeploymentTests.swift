@@ -236,7 +236,9 @@ extension EndToEndTests {
                 try Self.write("  w@: {shell: sleep 1000, instances: 2, \(placement)}", cluster)
                 try cluster.expectCommand("holdfast apply jobs.yaml")
                 let run = try cluster.waitUntilRunning("w@2")
-                try Self.write("  w@: {shell: exit 0, instances: 2, \(placement)}", cluster)
+                try Self.write(
+                    "  w@: {shell: exit 0, restart: {delay: 2s}, instances: 2, \(placement)}",
+                    cluster)
                 try cluster.expectCommand(
                     "holdfast apply jobs.yaml --auto-revert --min-healthy-time 3s", status: 1,
                     prints: "unlike the other instances")

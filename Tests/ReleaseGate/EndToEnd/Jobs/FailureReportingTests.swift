@@ -24,7 +24,8 @@ extension EndToEndTests {
                     broken, status: 1, prints: "needs the interpreter '/no/ruby'", "carriage return"
                 )
                 try cluster.expectCommand(broken, status: 1, prints: "was still not running")
-                try cluster.expectCommand(Self.applyCommand("short: {shell: 'true'}"))
+                try cluster.expectCommand(
+                    Self.applyCommand("short: {shell: 'true', restart: {delay: 2s}}"))
                 let many =
                     "(echo 'version: 1\njobs:'; seq -f '  j%.0f: {shell: id, schedule: {cron: H 2 * * *, timezone: Europe/Berlin}}' 300) | holdfast check -"
                 let notes = try cluster.expectCommand(many, prints: "299 more like this").split(
@@ -131,7 +132,7 @@ extension EndToEndTests {
                         + " --timeout 2s", status: 1, prints: "no available host matches")
                 try cluster.expectCommand(
                     Self.applyCommand("typo: {command: [/opt/nope], schedule: {cron: 0 3 1 1 *}}"),
-                    prints: "'/opt/nope' does not exist")
+                    status: 65, prints: "'/opt/nope' does not exist")
                 try cluster.expectCommand(
                     Self.applyCommand(
                         "idle: {shell: id, start: on-demand, expect: 1s, \(alertHook)}, stranger: {shell: id, user: no-such-user, on_failure: cat > $PWD/other}"

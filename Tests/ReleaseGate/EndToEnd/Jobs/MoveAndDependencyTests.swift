@@ -60,7 +60,7 @@ extension EndToEndTests {
                 try cluster.apply(
                     """
                       nightly: {shell: 'test ! -e \(cluster.scratch.path)/bad', schedule: {every: 30d}}
-                      web: {command: [sleep, '1000'], depends_on: nightly}
+                      web: {command: [sleep, '1000'], depends_on: nightly, type: service}
                     """)
                 try cluster.expectCommand("holdfast ps web", prints: "a scheduled run of nightly")
                 try cluster.expectCommand(
@@ -69,7 +69,7 @@ extension EndToEndTests {
                 try cluster.expectCommand("holdfast restart web --timeout 20s")
                 let release =
                     "{version: 1, jobs: {nightly: {shell: id, schedule: {every: 30d}}, "
-                    + "web: {command: [sleep, 900], depends_on: nightly}}}"
+                    + "web: {command: [sleep, 900], depends_on: nightly, type: service}}}"
                 try cluster.expectCommand("echo '\(release)' | holdfast apply -")
                 try cluster.expectCommand(
                     "echo '\(release)' | sed 's/nightly/weekly/g; s/ 9/ 99/' | holdfast apply -",

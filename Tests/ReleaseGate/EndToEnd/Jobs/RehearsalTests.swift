@@ -83,7 +83,7 @@ extension EndToEndTests {
                 (work + ", directory: /opt/t/open", true),
                 (work + ", directory: /opt/t/gone", false),
                 (work + ", directory: /opt/t/private", false),
-                ("user: app, command: [./work], directory: /opt/t", true),
+                ("user: app, command: [work], directory: /opt, env: {PATH: 't:/bin'}", true),
                 ("user: app, command: [work]", false),
                 ("user: app, command: [work], env: {PATH: '/opt/t:/bin'}", true),
                 ("user: app, command: [work], env_file: /opt/t/path.env", true),
@@ -112,10 +112,18 @@ extension EndToEndTests {
                 (
                     work
                         + ", directory: /opt/t/later, pre_start: [{user: root, command: [mkdir, /opt/t/later]}]",
+                    false
+                ),
+                (
+                    work
+                        + ", directory: /home/app/later, pre_start: [{user: root, command: [mkdir, /home/app/later]}]",
                     true
                 ),
                 (work + ", pre_start: [{user: root, command: [/opt/t/apps]}]", false),
-                ("user: app, container: {image: none, volumes: ['/opt/t/gone:/a']}", false),
+                (
+                    "user: app, container: {image: localhost/absent, volumes: ['/opt/t/gone:/a']}",
+                    false
+                ),
             ]
             try Self.run { cluster in
                 let commands = programs.map { ("user: app, command: [/opt/t/\($0)]", $1) }
@@ -262,8 +270,9 @@ extension EndToEndTests {
                 for _ in 0..<2 {
                     try cluster.expectCommand(
                         "! holdfast run-now tick --wait && test ! -e /var/lib/t-count",
-                        prints: advice)
+                        prints: "/var/lib/t-count is gone")
                 }
+                try cluster.expectCommand("holdfast logs tick", prints: advice)
                 try cluster.expectCommand(
                     "holdfast get tick | holdfast check --local -", status: 1, prints: advice)
                 let renamed = Self.file("tick", count + "', schedule: {every: 300d}").replacing(
