@@ -23,9 +23,9 @@ package struct RehearsedLaunch: Codable, Hashable, Sendable {
     package let programs: [Program]
 
     package init(_ job: JobSpec) {
-        let hasCommand = job.kind.needsCommand || job.taskProgram != nil || job.container != nil
+        let program = Self.mainProgram(of: job)
         var spec = JobSpec(
-            command: hasCommand ? [job.command[0]] : Self.absentCommand,
+            command: program.map { [$0] } ?? Self.absentCommand,
             environment: job.environment.map(Self.withoutSecret), directory: job.directory,
             user: job.user, group: job.group, attributes: job.attributes)
         spec.role = job.role
@@ -45,7 +45,7 @@ package struct RehearsedLaunch: Codable, Hashable, Sendable {
         spec.plan = plan
         self.job = spec.plainBytes
         self.usedStateDirectories = job.usedStateDirectories
-        self.programs = Self.programs(of: job, hasCommand: hasCommand)
+        self.programs = Self.programs(of: job, main: program)
     }
 
     /// A job with this launch, or `nil` if only a later release can read it.
@@ -80,7 +80,13 @@ package struct RehearsedLaunch: Codable, Hashable, Sendable {
         return isExamined ? variable : EnvironmentVariable(name: name, value: "")
     }
 
-    private static func programs(of job: JobSpec, hasCommand: Bool) -> [Program] {
+    /// Returns the program of the job's runs, unless tasks or alerts choose it.
+    private static func mainProgram(of job: JobSpec) -> String? {
+        guard job.container == nil else { return JobContainer.hostCommand.first }
+        return job.kind.needsCommand || job.taskProgram != nil ? job.command.first : nil
+    }
+
+    private static func programs(of job: JobSpec, main: String?) -> [Program] {
         var programs: [Program] = []
         func add(_ command: [String], _ field: JobField, isRequired: Bool) {
             guard let name = command.first else { return }
@@ -92,9 +98,7 @@ package struct RehearsedLaunch: Codable, Hashable, Sendable {
             let use: RehearsalPlan.Program.Use = hook.runsAsRoot ? .rootHook : .helper
             programs.append(Program(name: hook.command[0], use: use, field: .preStart))
         } else {
-            if hasCommand {
-                programs.append(Program(name: job.command[0], use: .main, field: .command))
-            }
+            if let main { programs.append(Program(name: main, use: .main, field: .command)) }
             if let program = Self.firstProgram(ofShell: job.command) { programs.append(program) }
             // A service may build its own probe, and its deployment sees a probe that fails.
             let isUnwatched = job.kind.waitsForWork
@@ -121,7 +125,7 @@ package struct RehearsedLaunch: Codable, Hashable, Sendable {
             word.hasPrefix("/"), !line.contains("||"),
             word.allSatisfy({ $0.isLetter || $0.isNumber || "/._-+@".contains($0) })
         else { return nil }
-        // The shell goes on after a failed command, unless `&&` follows it.
+        // The shell continues after a failed command, unless `&&` follows it.
         let rest = line.replacing("&&", with: "").replacing(">&", with: "").split(separator: "\n")
         let isAlone = rest.count == 1 && !rest[0].contains { ";|&(`".contains($0) }
         return Program(name: String(word), use: .shell, field: .command, isRequired: isAlone)

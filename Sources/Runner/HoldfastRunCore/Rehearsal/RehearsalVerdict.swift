@@ -1,6 +1,6 @@
 package import HoldfastCore
 
-/// What the runner has found in rehearsing one launch (G34).
+/// The findings of the runner in rehearsing one launch (G34).
 package struct RehearsalVerdict: Hashable, Sendable {
     package enum Step: UInt8, Sendable {
         case credentials = 1

@@ -106,6 +106,16 @@ struct PrerequisiteTests {
     }
 
     @Test(
+        "A queue's launch has its own program, if any",
+        arguments: ["", ", command: [/a]", ", container: image"])
+    func queues(fields: String) throws {
+        let launch = try Self.launch("queue: {}" + fields)
+        #expect(
+            launch.spec?.command.first?.isEmpty == false
+                && launch.programs.isEmpty == fields.isEmpty)
+    }
+
+    @Test(
         "A shell's first program is required only if its failure fails the line",
         arguments: [
             ("/a --flag 2>&1", true), ("exec /a && b", true), ("/a ; b", false), ("/a | b", false),

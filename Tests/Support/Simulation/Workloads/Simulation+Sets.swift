@@ -172,7 +172,7 @@ extension Simulation {
         }
         var request = DeploymentRequest(self.options(.apply), jobs, nonce: self.random.next())
         request.sets = JobSets([SetWorkload.blog], declaring: keys)
-        request.sets?.prunes = true
+        request.sets?.prunes = self.sets.hasFeed
         self.submit(.deploy(request), on: self.random.below(self.hosts.count))
     }
 
