@@ -135,6 +135,11 @@ extension Simulation {
     /// The host's agent must not be running.
     package mutating func emptyDisk(_ host: Int) {
         self.log(host, "disk", "is empty")
+        if let configuration = self.chosenConfiguration,
+            self.hosts.count(where: self.isServing) >= configuration.majority
+        {
+            self.checker.membership.servedBeforeLoss = configuration
+        }
         self.statistics.emptiedDisks += 1
         self.hosts[host].disk = SimulatedDisk(acceptor: self.random.nextIdentifier())
         self.hosts[host].diskFaults = DiskFaultState(isEmptied: true)

@@ -5,6 +5,9 @@ import HoldfastRecords
 
 /// The state that the invariant checker keeps about configurations and their voters.
 struct MembershipCheckerState: Sendable {
+    /// The configuration that a majority was serving when a disk was last emptied, so that its handover was complete.
+    var servedBeforeLoss: ClusterConfiguration?
+
     /// The voter and the configuration for which an acceptance counts.
     struct Vote: Sendable {
         /// The index of the voter's data directory in `acceptors`, below 64.

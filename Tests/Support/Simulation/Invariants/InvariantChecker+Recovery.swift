@@ -11,6 +11,8 @@ struct RecoveryCheckerState: Sendable {
         let request: Nonce?
         /// When a deployment has installed the definition, which it does without a request of its own.
         let appliedAt: WallTime?
+        /// The deployment that has repeated the job after its failure, likewise without a request.
+        let retry: UInt64?
     }
 
     /// Whether the simulation includes recoveries.
@@ -158,7 +160,8 @@ extension InvariantChecker {
             self.recovery.starts[RunID(key: key, token: record.token)] =
                 RecoveryCheckerState.Start(
                     key: key, request: record.lastRequest,
-                    appliedAt: record.job?.revision?.appliedAt)
+                    appliedAt: record.job?.revision?.appliedAt,
+                    retry: record.mark?.attempt.change == .restart ? record.fence : nil)
         }
         guard let old = self.recovery.oldTicks[key] else { return }
         for outcome in record.schedule?.outcomes ?? []

@@ -87,6 +87,7 @@ extension Simulation {
             host: self.names[host], acceptor: self.hosts[host].disk.durable.acceptor)
         if configuration.voters.contains(voter) { return true }
         return !self.hasExternalStore && configuration.previousVoters.contains(voter)
+            && self.checker.membership.servedBeforeLoss != configuration
             && self.hosts.count(where: self.isServing) < configuration.majority
     }
 

@@ -249,7 +249,9 @@ extension Simulation {
         let request = DeploymentRequest(options, jobs, nonce: self.random.next())
         if number != nil {
             self.checker.deployments.rollbacks.chosenNonces.insert(request.nonce)
-            if named.contains(pool) { self.checker.deployments.rollbacks.hasOddInstance = true }
+            // The revision of another job names a moment, at which the pool may have been mixed.
+            let mayMix = named.contains(pool) || named == [other, name]
+            if mayMix { self.checker.deployments.rollbacks.hasOddInstance = true }
         }
         self.deploy(request, on: host)
     }
