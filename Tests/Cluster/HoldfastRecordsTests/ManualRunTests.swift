@@ -38,7 +38,7 @@ struct ManualRunTests {
     mutating func tickWaits() {
         self.begin(ManualRun(tick: Fixture.time(2000)), at: 4000)
         for tick: Int64 in [5000, 6000] { self.key.decide([tick]) }
-        #expect(self.key.state.outcomes.last?.kind == .skipped(.replaced))
+        #expect(self.key.state.outcomes.last?.kind == .skipped(.overlap))
         self.key.end(.exited(code: 0), at: 7000)
         #expect(self.key.state.run?.tick == Fixture.time(6000))
     }

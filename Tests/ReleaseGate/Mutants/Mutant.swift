@@ -686,6 +686,8 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c17TickOutlastsDependency
     /// A tick ignores where its dependency has run.
     case c17ChainStaysOnHost
+    /// A tick follows the last success of its dependency, even if that belongs to another tick.
+    case c17StepFollowsItsTick
     /// A run with an operator's arguments has the rights of its job.
     case g24ArgumentsLimitRights
     /// New jobs start before the dropped ones are deleted.

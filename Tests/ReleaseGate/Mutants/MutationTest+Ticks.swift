@@ -23,6 +23,7 @@ extension MutationTest {
             Self.randomized(.ticks, .c7LateTickRuns, violates: [.lateTickRuns]),
             Self.randomized(.ticks, .c17TickOutlastsDependency, violates: [.lateTickRuns]),
             Self.randomized(.ticks, .c17ChainStaysOnHost, violates: [.chainStaysOnHost]),
+            Self.randomized(.together, .c17StepFollowsItsTick, violates: [.chainStaysOnHost]),
             Self.randomized(.ticks, .g24ArgumentsLimitRights, violates: [.argumentsLimitRights]),
             Self.tickScenario(
                 .c7PauseHolds, "a job is paused at the moment of a tick",

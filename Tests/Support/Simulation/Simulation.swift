@@ -76,6 +76,7 @@ package struct Simulation: Sendable {
     var templates = TemplateWorkload()
     var deployments = DeploymentWorkload()
     var sets = SetWorkload()
+    var business = BusinessWorkload()
     var resource: SimulatedResource
     var membershipOperator = SimulatedOperator()
     var recovery = SimulatedRecoveryOperator()
@@ -115,7 +116,7 @@ package struct Simulation: Sendable {
         if settings.hasPools, settings.hasTemplate {
             self.checker.supervision.pool = PoolCheckerState(isCalm: settings.isCalm)
         }
-        self.checker.deployments.isEnabled = settings.hasSets
+        self.checker.deployments.isEnabled = settings.hasSets || settings.hasBusiness
         if settings.hasDeployments {
             let time: Duration = settings.seed % 4 == 2 ? .seconds(5) : .seconds(1)
             (self.checker.deployments.isEnabled, self.checker.deployments.isCalm) = (
@@ -197,6 +198,7 @@ package struct Simulation: Sendable {
             self.requireClosedWindows()
             self.requireEndedDeployments()
             self.requireExactSet()
+            self.requireWorkingBusiness()
             self.requireConvergence()
             self.requireAnnouncedAddresses()
             self.requireEndedBindingsDeleted()

@@ -68,6 +68,8 @@ package struct SimulationSettings: Sendable {
     package var hasDeployments = false
     /// Whether clients rename, move and undo the jobs of sets.
     package var hasSets = false
+    /// Whether pipelines and operators work on one set with every kind of job, beside the other workloads.
+    package var hasBusiness = false
     /// Whether jobs have floating addresses, on links that fail.
     package var hasAddresses = false
     /// Whether the jobs are instances of one template, which need its turn to move (C32).
@@ -128,6 +130,9 @@ package struct SimulationSettings: Sendable {
     var hasSynchronizedClocks: Bool {
         self.needsSynchronizedClocks || self.hasQueues || self.hostWithWrongClock != nil
     }
+
+    /// The share of their usual requests that the clients of queues and templates send.
+    var clientActivity: Double { self.hasBusiness ? 0.1 : 1 }
 
     /// Returns settings whose cluster size, timers and faults are derived from `seed`.
     package static func random(seed: UInt64, faultPhase: Duration = .seconds(60)) -> Self {

@@ -217,6 +217,7 @@ final class DashboardPages {
             details.timer = ticks.timer()
             details.nextTicks = ticks.next(count: 5)?.ticks ?? []
             details.openTicks = ticks.openTicks(limit: 20)
+            details.readsTick = record.job?.spec.readsTick == true
         }
         let run = try request.run()
         self.services.jobs.runs(key, stale: true, for: request.redaction) { runs in

@@ -114,13 +114,14 @@ extension APIServiceContext {
         }
     }
 
-    /// Returns an error if a running job could not start again.
+    /// Returns an error if a job has a schedule, or runs and could not start again.
     ///
     /// The cache must be complete.
     func restartFailure(_ key: Key) -> APIFailure? {
         let cache = self.node.cache
-        guard let record = cache.keys[key]?.record, record.holder != nil, let job = record.job
-        else { return nil }
+        guard let record = cache.keys[key]?.record, let job = record.job else { return nil }
+        guard !record.isScheduled else { return .restart(ofScheduledJob: key) }
+        guard record.holder != nil else { return nil }
         return cache.restartObstacles(of: key, job.spec).first.map {
             APIFailure("cannot restart '\(key)'", $0)
         } ?? self.placementFailure("cannot restart '\(key)'", key, job.spec)

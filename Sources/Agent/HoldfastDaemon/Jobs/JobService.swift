@@ -437,7 +437,7 @@ final class JobService {
         let cached = self.node.cache.keys[key]?.record.job?.spec
         guard
             !self.node.isCacheComplete || cached?.dependencies.isEmpty == false
-                || cached?.placement.isUnrestricted == false
+                || cached?.placement.isUnrestricted == false || cached?.kind == .scheduled
         else {
             return restart()
         }

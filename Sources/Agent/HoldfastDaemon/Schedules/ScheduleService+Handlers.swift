@@ -38,10 +38,19 @@ extension ScheduleService {
                 .change(key, .window(.resume)),
                 self.responder(to: .resume, of: key, request.audited("resume '*'", key: key)))
         }
-        router.handle(.acknowledgeTick) {
-            self.change(
-                $0, .acknowledge(again: $0[.again]),
-                auditedAs: $0[.again] ? "acknowledge --again" : "acknowledge")
+        router.handle(.acknowledgeTick) { request in
+            guard request[.again] else {
+                return self.change(request, .acknowledge(again: false), auditedAs: "acknowledge")
+            }
+            let key = request[.key]
+            let reply = request.audited("acknowledge --again", key: key)
+            self.describe(
+                key, "acknowledge",
+                { (result: Result<Void, APIFailure>) in
+                    if case .failure(let failure) = result { return reply(.failure(failure)) }
+                    self.change(key, .acknowledge(again: true), reply)
+                }
+            ) { builder, _ in builder.repetitionFailure.map { .failure($0) } ?? .success(()) }
         }
     }
 

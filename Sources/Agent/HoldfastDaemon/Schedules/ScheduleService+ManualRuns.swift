@@ -78,6 +78,11 @@ extension ScheduleTickDocumentBuilder {
         guard let spec = self.record.job?.spec, spec.kind == .scheduled else {
             throw ScheduleService.notScheduled(self.key)
         }
+        guard time == nil || spec.readsTick else {
+            throw self.pastTickFailure(
+                "cannot run '\(self.key)' for a past tick",
+                otherwise: "use 'holdfast run-now \(shell: self.key)'")
+        }
         guard arguments.isEmpty || spec.adding(arguments) != nil else {
             let hasCommand = spec.container?.command.isEmpty != true
             throw APIFailure(
@@ -106,6 +111,32 @@ extension ScheduleTickDocumentBuilder {
             why: "a tick has failed, and its retry waits for the end of the pause",
             next: "let it finish with 'holdfast resume \(shell: self.key)', or replace it with "
                 + "'holdfast run-now \(shell: self.key) --wait'", exit: .negative)
+    }
+
+    /// Returns why the held tick must not run again, or `nil` if it may.
+    var repetitionFailure: APIFailure? {
+        guard let run = self.state.held?.run, self.record.job?.spec.readsTick == false else {
+            return nil
+        }
+        guard let calendar = self.calendar else {
+            return ScheduleService.missingCalendarError(self.key)
+        }
+        guard let next = calendar.next(after: run.tick), calendar.due(next) <= self.now else {
+            return nil
+        }
+        return self.pastTickFailure(
+            "cannot repeat the lost tick of '\(self.key)', because a later one is due",
+            otherwise: "use 'holdfast acknowledge \(shell: self.key)', and then "
+                + "'holdfast run-now \(shell: self.key)'")
+    }
+
+    private func pastTickFailure(_ summary: String, otherwise advice: String) -> APIFailure {
+        APIFailure(
+            status: 409, summary: summary,
+            why:
+                "nothing shows that the job reads HOLDFAST_TICK, so it would do today's work again",
+            next: "if it does read it, apply the job with 'backfill: true' in its 'schedule'; to "
+                + "do today's work, \(advice); nothing was run", exit: .badData)
     }
 
     private func request(at time: String?, arguments: [String], as role: JobRole)

@@ -110,7 +110,8 @@ struct ScheduleTickDocumentBuilder {
         let grace = MissedTickPolicy.grace.wholeNanoseconds / 1_000_000
         var from = max(
             self.state.since, WallTime(milliseconds: self.now.milliseconds - grace))
-        if let pause = self.record.pause(at: self.now) {
+        let skipping = calendar.definition.missed.run == .none ? self.state.pause : nil
+        if let pause = self.record.pause(at: self.now) ?? skipping {
             guard let until = pause.until else { return nil }
             // Ticks that were missed during a pause are decided when it ends.
             from = max(from, WallTime(milliseconds: until.milliseconds - 1))

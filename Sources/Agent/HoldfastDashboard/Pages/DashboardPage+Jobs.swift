@@ -14,6 +14,8 @@ extension DashboardPage {
         package var nextTicks: [UpcomingTickList.Tick] = []
         /// The latest ticks that failed or did not run, newest first.
         package var openTicks: [ScheduleTickDocument] = []
+        /// Whether the job can run for one of those ticks.
+        package var readsTick = false
         /// The definition in the syntax of a jobs file, if the client may see it.
         package var definition: String?
         /// The revisions, newest first, each with the fields that differ from the one before.
@@ -217,7 +219,7 @@ extension DashboardPage {
             let time = Self.tickText(tick.tick)
             return [
                 "tick": time, "text": self.readable(tick.text),
-                "buttons": details.job.desiredState != .running
+                "buttons": details.job.desiredState != .running || !details.readsTick
                     ? []
                     : self.button(
                         "run-tick", "Run", for: details.job.key, detail: tick.tick,

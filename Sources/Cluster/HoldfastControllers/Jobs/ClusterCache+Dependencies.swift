@@ -17,26 +17,19 @@ extension ClusterCache {
             return []
         }
         let dueTick = self.calendars[key].flatMap { $0.latestTick(through: $0.tick(dueAt: time)) }
+        let due = record.schedule?.run == nil ? dueTick : nil
         let unmet = self.unmet(
-            among: spec.dependencies,
-            forTick: record.tickForDependencies(record.schedule?.run == nil ? dueTick : nil))
-        if unmet.isEmpty, let run = self.followedRun(of: record),
-            self.sessions[run.host]?.record.isOpen != true
+            among: spec.dependencies, for: record.dependentTick(of: key, due: due, in: self))
+        if unmet.isEmpty, let run = record.followedRun(of: key, forTick: due, in: self),
+            !self.hasOpenSession(run.host)
         {
-            return [UnmetDependency(key: run.key, reason: .hostIsDown(run.host))]
+            let readsTick = self.knownRecord(of: run.key)?.job?.spec.readsTick == true
+            return [
+                UnmetDependency(key: run.key, reason: .hostIsDown(run.host, readsTick: readsTick))
+            ]
         }
         guard !unmet.isEmpty, let cycle = self.cycle(through: key, spec) else { return unmet }
         return [cycle] + unmet.filter { $0.key != cycle.key }
-    }
-
-    /// Returns the run of a dependency on whose host the job's next tick must start.
-    func followedRun(of record: KeyRecord) -> FollowedRun? {
-        record.followedRun(record: { self.keys[$0]?.record }, candidate: self.candidate)
-    }
-
-    /// Returns a host with its last known labels.
-    func candidate(_ host: HostName) -> PlacementOrder.Candidate? {
-        self.sessions[host]?.record.candidate(host)
     }
 
     package func unmetDependency(of key: Key, _ record: KeyRecord, at time: WallTime)
@@ -96,13 +89,13 @@ extension ClusterCache {
         return self.restartObstacles(of: key, spec)
     }
 
-    private func unmet(among dependencies: [Key], forTick tick: WallTime? = nil)
+    private func unmet(among dependencies: [Key], for tick: DependentTick? = nil)
         -> [UnmetDependency]
     {
         let unmet = dependencies.compactMap { key -> UnmetDependency? in
             if self.unreadable.contains(.key(key)) { return .init(key: key, reason: .unreadable) }
             let record = self.keys[key]?.record ?? (self.isComplete ? KeyRecord() : nil)
-            return record?.reasonToWait(forTick: tick, self.calendars[key], self.isClosed).map {
+            return record?.reasonToWait(for: tick, self.calendars[key], self.isClosed).map {
                 UnmetDependency(key: key, reason: $0)
             }
         }
@@ -129,6 +122,22 @@ extension ClusterCache {
         }
         return nil
     }
+}
+
+extension ClusterCache: JobLookup {
+    package func knownRecord(of key: Key) -> KeyRecord? { self.keys[key]?.record }
+
+    package func calendar(of key: Key) -> TickCalendar? { self.calendars[key] }
+
+    package func candidate(_ host: HostName) -> PlacementOrder.Candidate? {
+        self.sessions[host]?.record.candidate(host)
+    }
+
+    package func hasOpenSession(_ host: HostName) -> Bool {
+        self.sessions[host]?.record.isOpen == true
+    }
+
+    package func hasEnded(_ session: SessionID) -> Bool { self.isClosed(session) }
 }
 
 extension UnmetDependency {

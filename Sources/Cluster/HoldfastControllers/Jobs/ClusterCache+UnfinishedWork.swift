@@ -34,7 +34,7 @@ extension ClusterCache {
         -> UnfinishedWork?
     {
         let time = self.clusterTime(at: now)
-        guard let followed = record.followedKey(record: { self.keys[$0]?.record }),
+        guard let followed = record.followedKey(in: self),
             record.job?.isWanted == true, record.canStart(at: time), let state = record.schedule,
             state.held == nil, let calendar = self.calendars[key],
             let tick = state.run?.tick ?? calendar.latestTick(through: calendar.tick(dueAt: time)),
@@ -44,8 +44,9 @@ extension ClusterCache {
         guard !unmet.contains(where: \.needsOperator) else { return nil }
         let host =
             unmet.contains { $0.key == followed }
-            ? self.keys[followed]?.record.holder?.session.host : self.followedRun(of: record)?.host
-        guard let host, record.mayFollow(to: host, candidate: self.candidate) else { return nil }
+            ? self.keys[followed]?.record.holder?.session.host
+            : record.followedRun(of: key, forTick: state.run == nil ? tick : nil, in: self)?.host
+        guard let host, record.mayFollow(to: host, in: self) else { return nil }
         return self.work(tick, of: record, on: host)
     }
 
@@ -53,7 +54,7 @@ extension ClusterCache {
         var work = UnfinishedWork(host: host, id: "\(tick.milliseconds)")
         var link = record
         while work.predecessors.count < Self.chainLimit,
-            let key = link.followedKey(record: { self.keys[$0]?.record }),
+            let key = link.followedKey(in: self),
             let next = self.keys[key]?.record
         {
             work.predecessors.append(key)

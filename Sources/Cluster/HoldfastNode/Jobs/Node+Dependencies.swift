@@ -1,26 +1,21 @@
-import HoldfastCore
+package import HoldfastCore
 import HoldfastPaxos
-import HoldfastRecords
+package import HoldfastRecords
 
 /// Delays the start of a job until the jobs in its `depends_on` allow it (C17).
 extension Node {
     /// Returns the dependencies that keep a job from starting, according to the cache.
-    func unmetDependencies(of record: KeyRecord, forTick tick: WallTime? = nil) -> [UnmetDependency]
-    {
+    func unmetDependencies(of key: Key, _ record: KeyRecord) -> [UnmetDependency] {
         // mutant c17StartWaits: return []
         guard record.job?.spec.dependencies.isEmpty == false else { return [] }
-        return record.unmetDependencies(
-            forTick: tick, record: { self.learner.keys[$0]?.record },
-            calendar: { self.calendar(of: $0) }, isClosed: { self.isOver($0) })
+        return record.unmetDependencies(of: key, in: self)
     }
 
-    /// Returns the only host on which a job's next tick may start, according to the cache.
-    func chainHost(of record: KeyRecord) -> HostName? {
+    /// Returns the only host on which an undecided tick, or else the job's present attempt, may start.
+    func chainHost(of key: Key, _ record: KeyRecord, forTick due: WallTime? = nil) -> HostName? {
         // mutant c17ChainStaysOnHost: return nil
         guard record.job?.spec.mayFollowDependency == true else { return nil }
-        return record.followedRun(
-            record: { self.learner.keys[$0]?.record },
-            candidate: { self.learner.sessions[$0]?.record.candidate($0) })?.host
+        return record.followedRun(of: key, forTick: due, in: self)?.host
     }
 
     /// Returns whether a tick of the job may have to run on this non-voter, which has yet to read its dependencies.
@@ -34,23 +29,35 @@ extension Node {
     /// Returns the dependencies that keep a job from starting, and starts those that are on demand.
     ///
     /// - Returns: `nil` if this host must first read the dependencies. `retry` fires after that.
-    mutating func checkDependencies(
-        of key: Key, _ record: KeyRecord, forTick tick: WallTime? = nil, retry: TimerName
-    ) -> [UnmetDependency]? {
+    mutating func checkDependencies(of key: Key, _ record: KeyRecord, retry: TimerName)
+        -> [UnmetDependency]?
+    {
+        guard self.knowsDependencies(of: key, record, retry: retry) else { return nil }
+        let unmet = self.unmetDependencies(of: key, record)
+        self.startDependencies(among: unmet)
+        return unmet
+    }
+
+    /// Returns whether the cache is fresh enough to judge the dependencies of a job.
+    ///
+    /// Otherwise this host reads them, and `retry` fires after that.
+    mutating func knowsDependencies(of key: Key, _ record: KeyRecord, retry: TimerName) -> Bool {
         guard let dependencies = record.job?.spec.dependencies, !dependencies.isEmpty else {
-            return []
+            return true
         }
-        guard self.dependencyReads.consume(key, self.outbox) || self.isVoter else {
-            guard self.dependencyReads.start(key, count: dependencies.count, then: retry) else {
-                return nil
-            }
-            for dependency in dependencies {
-                self.subscription.recordRead(dependency, self.outbox)
-                self.read(.key(dependency), for: .readDependency(of: key), within: .seconds(2))
-            }
-            return nil
+        if self.dependencyReads.consume(key, self.outbox) || self.isVoter { return true }
+        guard self.dependencyReads.start(key, count: dependencies.count, then: retry) else {
+            return false
         }
-        let unmet = self.unmetDependencies(of: record, forTick: tick)
+        for dependency in dependencies {
+            self.subscription.recordRead(dependency, self.outbox)
+            self.read(.key(dependency), for: .readDependency(of: key), within: .seconds(2))
+        }
+        return false
+    }
+
+    /// Starts those of a job's unmet dependencies that start on demand.
+    mutating func startDependencies(among unmet: [UnmetDependency]) {
         for dependency in unmet where dependency.reason == .notStarted {
             let register = RegisterID.key(dependency.key)
             guard !self.proposals.isQueued(.startDependency, at: register) else { continue }
@@ -59,7 +66,6 @@ extension Node {
                 .key(.automatic(.startForDependent, request: request, at: self.wall)),
                 to: register, for: .startDependency, within: .seconds(2))
         }
-        return unmet
     }
 
     mutating func didReadDependency(of key: Key, _ outcome: RegisterChangeOutcome) {
@@ -89,4 +95,18 @@ extension Node {
         }
         self.reconcile(key)
     }
+}
+
+extension Node: JobLookup {
+    package func knownRecord(of key: Key) -> KeyRecord? { self.learner.keys[key]?.record }
+
+    package func candidate(_ host: HostName) -> PlacementOrder.Candidate? {
+        self.learner.sessions[host]?.record.candidate(host)
+    }
+
+    package func hasOpenSession(_ host: HostName) -> Bool {
+        self.learner.sessions[host]?.record.isOpen == true
+    }
+
+    package func hasEnded(_ session: SessionID) -> Bool { self.isOver(session) }
 }

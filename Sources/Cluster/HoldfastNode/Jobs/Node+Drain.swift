@@ -238,7 +238,7 @@ extension Node {
             guard let record = self.learner.keys[key]?.record, record.isMovable,
                 self.runs.isRunning(key),
                 let move = self.drainMove(of: key, record), self.rejection(of: move, record) == nil,
-                !self.isVoter || self.unmetDependencies(of: record).isEmpty
+                !self.isVoter || self.unmetDependencies(of: key, record).isEmpty
             else {
                 self.drainOrder.remove(key)
                 self.outbox.setTimer(.reconcile(key), within: .zero)
@@ -310,8 +310,10 @@ extension Node {
     ///
     /// They include drained hosts if a service keeps failing on all others, or returns after a failed move.
     /// A tick follows its dependency even to a drained host (C17).
-    func candidates(for record: KeyRecord, last: RunOutcome? = nil) -> [PlacementOrder.Candidate] {
-        if let host = self.chainHost(of: record) {
+    func candidates(
+        for key: Key, _ record: KeyRecord, last: RunOutcome? = nil, forTick due: WallTime? = nil
+    ) -> [PlacementOrder.Candidate] {
+        if let host = self.chainHost(of: key, record, forTick: due) {
             return self.liveHosts.filter { $0.host == host }
         }
         guard !self.drainedHosts.isEmpty, !self.mayBeChainHost(of: record) else {
@@ -336,9 +338,9 @@ extension Node {
     }
 
     /// Returns whether neither a drain nor the host of a dependency keeps a job from starting here.
-    func acceptsWork(of record: KeyRecord) -> Bool {
-        self.chainHost(of: record).map { $0 == self.settings.host }
-            ?? self.acceptsWork(among: self.candidates(for: record))
+    func acceptsWork(of key: Key, _ record: KeyRecord, forTick due: WallTime? = nil) -> Bool {
+        self.chainHost(of: key, record, forTick: due).map { $0 == self.settings.host }
+            ?? self.acceptsWork(among: self.candidates(for: key, record, forTick: due))
     }
 
     /// Returns whether this host takes new work, given the hosts among which it is placed.

@@ -54,7 +54,8 @@ extension Node {
                 return self.learner.unreadable.contains(.key(key))
             }
             return !hosts.contains(where: record.fits)
-                || record.isMovable && self.isVoter && !self.unmetDependencies(of: record).isEmpty
+                || (record.isMovable && self.isVoter
+                    && !self.unmetDependencies(of: key, record).isEmpty)
         }
     }
 

@@ -287,7 +287,7 @@ extension Node {
         guard self.checkDependencies(of: key, cached.record, retry: .claim(key))?.isEmpty == true
         else { return }
         // A non-voter may only just have learned where the dependency has run.
-        guard self.chainHost(of: cached.record) ?? session.host == session.host else { return }
+        guard self.chainHost(of: key, cached.record) ?? session.host == session.host else { return }
         guard let job = cached.record.job, self.takesShare(of: key, cached.record) else { return }
         let nonce = self.startClaim(key, of: job.spec)
         self.submit(
@@ -334,7 +334,8 @@ extension Node {
         if next.isIdleSlot { return self.nextTask(in: key, next) }
         // C17: a non-voter must read the dependencies first.
         guard next.isClaimableWithoutDelay, let spec = next.job?.spec, spec.kind != .task,
-            spec.dependencies.isEmpty || (self.isVoter && self.unmetDependencies(of: next).isEmpty)
+            spec.dependencies.isEmpty
+                || (self.isVoter && self.unmetDependencies(of: key, next).isEmpty)
         else { return nil }
         // mutant c20PlacementIsObeyed: true
         guard self.claimOrder(for: key, next).hosts.first == self.settings.host else { return nil }
@@ -356,7 +357,7 @@ extension Node {
             return self.read(
                 .key(template), for: .readTemplate(of: key, nonce), within: .seconds(2))
         }
-        self.launch(key, nonce, record, as: record.flatMap { self.launchSpec(for: $0) })
+        self.launch(key, nonce, record, as: record.flatMap { self.launchSpec(for: key, $0) })
     }
 
     mutating func didReadTemplate(of key: Key, _ nonce: Nonce, _ outcome: RegisterChangeOutcome) {
@@ -366,7 +367,7 @@ extension Node {
             case .present(let template) = self.learner.keyRecord(accepted), let record,
             record.shouldRun, let copy = record.job?.spec, template.starts(copy)
         {
-            spec = self.launchSpec(for: record)
+            spec = self.launchSpec(for: key, record)
         }
         self.launch(key, nonce, record, as: spec)
     }
@@ -388,7 +389,7 @@ extension Node {
     }
 
     /// Returns the job to launch for a successful claim, or `nil` if this host may not launch it.
-    private func launchSpec(for record: KeyRecord) -> JobSpec? {
+    private func launchSpec(for key: Key, _ record: KeyRecord) -> JobSpec? {
         guard let job = record.job, record.holder?.session == self.localSessionID, self.mayLaunch
         else { return nil }
         // P9: the answer to a retried claim can be a later record, whose job needs a claim of its own.
@@ -398,9 +399,9 @@ extension Node {
         // was in flight.
         // mutant c6PlacementIsRechecked: true
         let fits = self.matchesLocalHost(job.spec.placement)
-        guard fits, self.acceptsWork(of: record) else { return nil }
+        guard fits, self.acceptsWork(of: key, record) else { return nil }
         // C17: so may its dependencies.
-        guard self.unmetDependencies(of: record).isEmpty else { return nil }
+        guard self.unmetDependencies(of: key, record).isEmpty else { return nil }
         return record.withUsedState(self.spec(of: job, in: record))
     }
 
@@ -463,7 +464,7 @@ extension Node {
         _ key: Key, _ token: Token, _ nonce: Nonce, _ runExit: KeyRecordChange.ExitReport
     ) {
         var runExit = runExit
-        if let record = self.learner.keys[key]?.record, self.chainHost(of: record) == nil {
+        if let record = self.learner.keys[key]?.record, self.chainHost(of: key, record) == nil {
             let hosts =
                 record.isMovable
                 ? self.liveHosts : self.candidates(for: record.job?.spec.placement ?? Placement())

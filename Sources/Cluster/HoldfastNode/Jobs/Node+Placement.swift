@@ -30,7 +30,7 @@ extension Node {
     static func shareInterval(among count: Int) -> Duration { Self.rankDelay * (1 + count / 256) }
 
     func evenOrder(for key: Key, _ record: KeyRecord, last: RunOutcome?) -> ClaimOrder {
-        let candidates = self.candidates(for: record, last: last)
+        let candidates = self.candidates(for: key, record, last: last)
         let groups = ServiceCensus.groups(of: key, record)
         // Instances that are kept apart must be able to reach every free host and zone.
         let limit = groups.count > 2 ? .max : Self.shortlistLength

@@ -120,7 +120,7 @@ extension Node {
             self.candidates.contains(where: { $0.host == plan.to && record.fits($0) }),
             self.isUp(plan.to),
             // C17: the service would not start again.
-            self.unmetDependencies(of: record).isEmpty
+            self.unmetDependencies(of: plan.key, record).isEmpty
         else { return nil }
         let move = JobMove(
             after: record, from: plan.from, to: plan.to, needsTurn: plan.key.template != nil)

@@ -282,6 +282,12 @@ extension Node {
         } else if let wait = self.timeUntilTick(key, record), let rank = self.tickDelay(key, record)
         {
             delay = wait + rank
+        } else if let tick = self.chainTick(key, record), let calendar = self.calendar(of: key),
+            let next = calendar.next(after: tick).map(calendar.due), next > self.wall
+        {
+            // If this tick is still undecided then, the next one may belong to another host.
+            let wait = Duration.milliseconds(next.milliseconds - self.wall.milliseconds + 1)
+            delay = min(wait, Self.maximumTickDelay)
         } else {
             self.outbox.timers.cancel(.tick(key))
             return
@@ -305,8 +311,17 @@ extension Node {
     /// If all eligible hosts are drained, they record the ticks that are missed for that reason (C9).
     /// They also do so while the host of a chain is down.
     private func tickOrder(_ key: Key, _ record: KeyRecord) -> [HostName] {
-        let order = record.placementOrder(self.candidates(for: record), for: key)
+        let hosts = self.candidates(for: key, record, forTick: self.chainTick(key, record))
+        let order = record.placementOrder(hosts, for: key)
         return order.isEmpty ? record.placementOrder(self.liveHosts, for: key) : order
+    }
+
+    /// Returns the undecided tick whose dependency places the next decision of a step in a chain.
+    private func chainTick(_ key: Key, _ record: KeyRecord) -> WallTime? {
+        guard record.job?.spec.mayFollowDependency == true, let state = record.schedule else {
+            return nil
+        }
+        return self.calendar(of: key)?.tickToDecide(in: state, at: self.wall)
     }
 
     /// Returns how long this host leaves the next tick to higher-ranked hosts, or `nil` if this
@@ -350,31 +365,33 @@ extension Node {
             self.setTickTimer(key, cached.record)
             return
         }
-        guard let due = calendar.plan(for: state, generation: job.generation, at: now) else {
+        guard calendar.next(after: state.decidedThrough).map({ calendar.due($0) <= now }) == true
+        else {
             self.setTickTimer(key, cached.record)
             return
         }
-        guard
-            let unmet = self.checkDependencies(
-                of: key, cached.record, forTick: due.through, retry: .tick(key))
-        else {
-            return
+        guard self.knowsDependencies(of: key, cached.record, retry: .tick(key)),
+            let decision = cached.record.tickDecision(of: key, at: now, in: self)
+        else { return }
+        self.startDependencies(among: decision.unmet)
+        var plan = decision.plan
+        let tick = self.chainTick(key, cached.record)
+        let isMisplaced = !self.acceptsWork(of: key, cached.record, forTick: tick)
+        if isMisplaced, self.tickDelay(key, cached.record) == nil {
+            self.offerTicks(key, cached.record, isForced: true)
+            return self.setTickTimer(key, cached.record)
         }
-        let waitedUntil = cached.record.endOfWait(
-            of: due.through, for: unmet, record: { self.learner.keys[$0]?.record }, at: now)
-        var plan =
-            waitedUntil.flatMap {
-                calendar.plan(for: state, generation: job.generation, at: now, waitedUntil: $0)
-            } ?? due
-        let isMisplaced = !self.acceptsWork(of: cached.record)
-        if isMisplaced, self.tickDelay(key, cached.record) == nil { return }
-        if isMisplaced || !unmet.isEmpty {
+        if isMisplaced || !decision.unmet.isEmpty {
             if plan.missed.isEmpty {
-                return self.awaitMissedTick(key, plan, calendar, waitedUntil: waitedUntil)
+                return self.awaitMissedTick(key, plan, calendar, waitedUntil: decision.waitedUntil)
             }
-            let isHeldByDrain = isMisplaced && self.chainHost(of: cached.record) == nil
+            // A step follows its dependency even to a drained host.
+            let isStep = !decision.unmet.isEmpty && cached.record.followedKey(in: self) != nil
+            let isHeldByDrain =
+                isMisplaced && !isStep
+                && self.chainHost(of: key, cached.record, forTick: tick) == nil
             plan = plan.waiting(
-                for: isHeldByDrain ? .drained : unmet.isEmpty ? .noHost : .dependency)
+                for: isHeldByDrain ? .drained : decision.unmet.isEmpty ? .noHost : .dependency)
         }
         // C21: the tick must not overlap a run that has ended.
         // mutant c21EndPrecedesNextTick: ()

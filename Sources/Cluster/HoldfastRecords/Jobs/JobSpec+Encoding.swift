@@ -29,6 +29,8 @@ extension JobSpec {
     /// A setting that the previous release does not know.
     package var newestSetting: NewSetting? {
         switch self.type {
+        case _ where self.schedule?.allowsBackfill == true:
+            ("'backfill'", "leave the setting out until then")
         case .service?: ("'type'", "write 'ready: {after: 1s}' instead until then")
         case .once?: ("'type'", "write 'restart: never' instead until then")
         case nil: self.hasRC4Form ? nil : ("'unchecked'", "leave the setting out until then")

@@ -1,4 +1,3 @@
-import HoldfastCalendar
 package import HoldfastCore
 
 /// A job in `depends_on` that keeps its dependent from starting (C17).
@@ -15,7 +14,7 @@ package struct UnmetDependency: Hashable, Sendable {
         /// A tick waits for a scheduled dependency whose latest tick has failed or did not run.
         case tickFailed
         /// A tick must run where the dependency has, and that host is down.
-        case hostIsDown(HostName)
+        case hostIsDown(HostName, readsTick: Bool)
         /// The dependency starts on demand, and nothing has started it.
         case notStarted
         case stopped
@@ -52,9 +51,11 @@ package struct UnmetDependency: Hashable, Sendable {
         case .awaitsTick: "waiting for a scheduled run of \(self.key) to succeed"
         case .tickInProgress: "waiting for the latest tick of \(self.key) to succeed"
         case .tickFailed: "waiting for \(self.key), whose latest tick did not succeed"
-        case .hostIsDown(let host):
-            "waiting for host \(host), on which \(self.key) has run; to move both, repeat "
-                + "its tick with 'holdfast run-now \(shell: self.key) --at TIME'"
+        case .hostIsDown(let host, let readsTick):
+            "waiting for host \(host), on which \(self.key) has run; to move both, repeat it with "
+                + (readsTick
+                    ? "'holdfast run-now \(shell: self.key) --at TIME'"
+                    : "'holdfast run-now \(shell: self.key)'")
         case .stopped: "waiting for \(self.key), which is stopped"
         case .failed: "waiting for \(self.key), which has failed"
         case .missing: "waiting for \(self.key), which does not exist"
@@ -133,77 +134,61 @@ extension KeyRecord {
     /// Returns the dependencies that keep this job from starting, in the order of their keys.
     ///
     /// - Parameters:
-    ///   - tick: The tick that would start, or `nil` for the job's present run.
-    ///   - record: Returns the known record of a key.
-    ///   - calendar: Returns the calendar of a scheduled dependency.
-    ///   - isClosed: Returns whether a session is known to be closed.
+    ///   - key: The key of this job.
+    ///   - due: The undecided tick that would start, or `nil` for the job's present run.
+    ///   - jobs: The other jobs.
     /// - Returns: An empty list if the job may start.
     package func unmetDependencies(
-        forTick tick: WallTime? = nil, record: (Key) -> KeyRecord?,
-        calendar: (Key) -> TickCalendar? = { _ in nil }, isClosed: (SessionID) -> Bool
-    ) -> [UnmetDependency] {
-        let tick = self.tickForDependencies(tick)
+        of key: Key, forTick due: WallTime? = nil, in jobs: borrowing some JobLookup & ~Copyable
+    )
+        -> [UnmetDependency]
+    {
+        let tick = self.dependentTick(of: key, due: due, in: jobs)
         let isBackfill = tick == nil && self.schedule?.run?.isBackfill == true
         return (self.job?.spec.dependencies ?? []).compactMap { key in
-            let dependency = record(key) ?? KeyRecord()
+            let dependency = jobs.knownRecord(of: key) ?? KeyRecord()
             // The first runs of a chain can be backfills.
-            if isBackfill, dependency.isScheduled,
-                dependency.schedule?.lastSuccess(countsBackfills: true) != nil
-            {
+            if isBackfill, dependency.isScheduled, dependency.schedule?.lastSuccess != nil {
                 return nil
             }
-            return dependency.reasonToWait(forTick: tick, calendar(key), isClosed).map {
-                UnmetDependency(key: key, reason: $0)
-            }
+            return dependency.reasonToWait(for: tick, jobs.calendar(of: key), { jobs.hasEnded($0) })
+                .map {
+                    UnmetDependency(key: key, reason: $0)
+                }
         }
-    }
-
-    /// Returns until when a due tick has waited for the runs of its scheduled dependencies (C17).
-    ///
-    /// That is `now` while one of them is due or running. The runs of their later ticks do not count.
-    package func endOfWait(
-        of tick: WallTime, for unmet: [UnmetDependency], record: (Key) -> KeyRecord?,
-        at now: WallTime
-    ) -> WallTime? {
-        guard !unmet.contains(where: { $0.reason == .tickInProgress }) else { return now }
-        return (self.job?.spec.dependencies ?? []).compactMap {
-            record($0)?.schedule?.lastRun(through: tick)?.endedAt
-        }.max()
     }
 
     /// Returns the tick whose start the dependencies decide: `due`, or else the one that is decided.
     ///
     /// It is `nil` for a run that a user has requested, which does not wait for the latest ticks.
-    package func tickForDependencies(_ due: WallTime?) -> WallTime? {
-        guard self.isScheduled else { return nil }
-        return due ?? self.schedule?.run.flatMap { $0.isManual ? nil : $0.tick }
+    package func dependentTick(
+        of key: Key, due: WallTime?, in jobs: borrowing some JobLookup & ~Copyable
+    )
+        -> DependentTick?
+    {
+        guard self.isScheduled,
+            let time = due ?? self.schedule?.run.flatMap({ $0.isManual ? nil : $0.tick })
+        else { return nil }
+        return DependentTick(time, of: jobs.calendar(of: key), isDecided: due == nil)
     }
 
     /// Returns why a tick of another job must wait for this scheduled job, or `nil` if it may start.
-    private func reasonToDelay(_ tick: WallTime, _ calendar: TickCalendar?) -> UnmetDependency
+    private func reasonToDelay(_ tick: DependentTick, _ calendar: TickCalendar?) -> UnmetDependency
         .Reason?
     {
-        guard let state = self.schedule, let calendar,
-            calendar.definition == self.job?.spec.schedule
-        else { return .tickInProgress }
-        let latest = calendar.latestTick(through: tick)
-        // mutant c17TickWaitsForLatest: true
-        let hasSucceeded = state.hasSucceeded(since: latest, for: tick)
-        if hasSucceeded, self.hasEverSucceeded { return nil }
-        // C40: the ticks in a maintenance window are still due.
-        guard self.job?.isWanted == true || self.isStoppedByWindow else { return .stopped }
-        let isPaused = state.pause?.lasts(beyond: tick) == true
-        let isUndecided = latest.map { $0 > state.decidedThrough } ?? false
-        let hasRun = state.run.map { !$0.isBackfill || !state.queue.isEmpty } == true
-        let mayStillRun = isUndecided && state.held == nil && !isPaused
-        return hasRun || mayStillRun ? .tickInProgress : .tickFailed
+        switch self.dependencyRun(for: tick, calendar).state {
+        case .succeeded: nil
+        case _ where self.job?.isWanted != true && !self.isStoppedByWindow: .stopped
+        case .unfinished: .tickInProgress
+        case .failed: .tickFailed
+        }
     }
 
     /// Returns why a dependent of this job must wait, or `nil` if it may start.
     ///
     /// `tick` is the dependent's tick, if it has a schedule. `calendar` belongs to this job.
     package func reasonToWait(
-        forTick tick: WallTime?, _ calendar: TickCalendar?, _ isClosed: (SessionID) -> Bool
+        for tick: DependentTick?, _ calendar: TickCalendar?, _ isClosed: (SessionID) -> Bool
     ) -> UnmetDependency.Reason? {
         if let tick, self.isScheduled { return self.reasonToDelay(tick, calendar) }
         guard let job = self.job else { return .missing }
@@ -227,39 +212,13 @@ extension KeyRecord {
         else { return .notReady }
         // Without a check, the former scheduled job is ready as soon as the edit has started it.
         if let tick, wasChained, job.spec.plan.ready == nil, job.spec.port == nil,
-            holder.since >= tick
+            holder.since >= tick.time
         {
             return .notReady
         }
         // mutant c16StoppingIsNotReady: false
         let isStopping = holder.isStopping
         return holder.isReady && !isStopping ? nil : .notReady
-    }
-}
-
-extension ScheduleState {
-    /// Returns whether the last run that ended has succeeded, and stands for `tick` or a later one.
-    ///
-    /// A run also stands for the ticks that were skipped before it ended, and for the past ticks of a
-    /// schedule that was defined after it. It never stands for a later tick of an earlier schedule, up to
-    /// the dependent's tick.
-    fileprivate func hasSucceeded(since tick: WallTime?, for dependent: WallTime) -> Bool {
-        // mutant c17BackfillReleasesNothing: self.outcomes
-        let outcomes = self.outcomesWithoutBackfills
-        let index = outcomes.lastIndex { if case .ended = $0.kind { true } else { false } }
-        guard let index, case .ended(let run) = outcomes[index].kind, run.status == .succeeded
-        else { return false }
-        let covered = max(outcomes[index].last, run.startedAt)
-        guard self.droppedAt ?? covered <= covered,
-            !self.pendingTicks.contains(where: { covered < $0 && $0 <= dependent }),
-            !outcomes[(index + 1)...].contains(where: {
-                $0.kind != .redefined && covered < $0.last && $0.first <= dependent
-                    && covered < dependent
-            })
-        else { return false }
-        guard let tick, covered < tick else { return true }
-        return tick <= self.decidedThrough && !self.pendingTicks.contains(tick)
-            && outcomes[(index + 1)...].allSatisfy { $0.kind == .redefined }
     }
 }
 

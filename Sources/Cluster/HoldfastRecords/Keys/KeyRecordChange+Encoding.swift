@@ -3,11 +3,12 @@ package import HoldfastCore
 extension KeyRecordChange {
     /// Whether another host can apply the change in place of this one (P7).
     ///
-    /// The encoding omits the failure of a run, because 1.0.0-rc4 would record a success in its place.
+    /// The encoding omits what 1.0.0-rc4 would misread or refuse, such as the failure of a run.
     package var isForwardable: Bool {
         switch self {
         case .started(_, _, _, _, _, _, let failure): failure == nil
         case .free(_, let report): report.failure == nil
+        case .schedule(.decideTicks(let plan, _, _, _)): plan.replacedAttempt == nil
         default: true
         }
     }

@@ -36,6 +36,8 @@ package struct DueTickDecisionPlan: Hashable, Sendable {
     package var due: [WallTime]
     /// The first tick that the plan leaves undecided, if there is one.
     package var next: WallTime?
+    /// The tick of an attempt that ends before these ticks are decided, if it still has no process (C17).
+    package var replacedAttempt: WallTime?
 
     package init(
         generation: UInt64, after: WallTime, missed: [MissedRange], due: [WallTime],

@@ -76,6 +76,8 @@ extension JobSchedule {
         .init(17, .duration, get: { $0.lateThreshold }, set: { $0.lateThreshold = $1 }),
         .init(18, .bool, default: false, get: { $0.acceptsSkips }, set: { $0.acceptsSkips = $1 }),
         .init(19, .bool, default: false, get: { $0.acceptsMisses }, set: { $0.acceptsMisses = $1 }),
+        .init(
+            20, .bool, default: false, get: { $0.allowsBackfill }, set: { $0.allowsBackfill = $1 }),
     ]
 }
 

@@ -73,6 +73,8 @@ package struct JobSchedule: Hashable, Sendable {
     package var historyLimit: UInt32
     /// The start delay above which a run is reported as late.
     package var lateThreshold: Duration?
+    /// Whether the file has written `backfill: true`, because the program reads `HOLDFAST_TICK`.
+    package var allowsBackfill = false
 
     package init(
         _ rule: Rule, zone: String = "UTC", gap: Gap? = nil, repeated: Repeat? = nil,
@@ -106,6 +108,16 @@ package struct JobSchedule: Hashable, Sendable {
         self.rule == other.rule && self.zone == other.zone && self.gap == other.gap
             && self.repeated == other.repeated && self.dailyWindow == other.dailyWindow
             && self.until == other.until
+    }
+
+    /// Copies the fields that `hasSameTicks` compares.
+    package mutating func takeTimes(of other: Self) {
+        self.rule = other.rule
+        self.zone = other.zone
+        self.gap = other.gap
+        self.repeated = other.repeated
+        self.dailyWindow = other.dailyWindow
+        self.until = other.until
     }
 }
 
@@ -224,5 +236,16 @@ extension JobSchedule {
     var maximumQueuedAge: Duration? {
         guard case .queue(_, let age?) = self.overlap else { return nil }
         return self.jitter + (self.missed.run == .all ? max(age, self.missed.maximumAge) : age)
+    }
+}
+
+extension JobSpec {
+    /// Whether the job is known to work on the time in `HOLDFAST_TICK`, so that it can run for a past tick.
+    package var readsTick: Bool {
+        let name = "HOLDFAST_TICK".utf8
+        return self.schedule?.allowsBackfill == true
+            || (self.command + (self.container?.command ?? [])).contains { word in
+                word.utf8.indices.contains { word.utf8[$0...].starts(with: name) }
+            }
     }
 }

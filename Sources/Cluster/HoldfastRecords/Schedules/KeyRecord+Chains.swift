@@ -9,9 +9,9 @@ package struct FollowedRun: Hashable, Sendable {
 /// Keeps a chain of scheduled jobs on one host (C17).
 extension KeyRecord {
     /// Returns the scheduled dependency on whose host this job's ticks run, if there is one.
-    package func followedKey(record: (Key) -> KeyRecord?) -> Key? {
+    package func followedKey(in jobs: borrowing some JobLookup & ~Copyable) -> Key? {
         guard let spec = self.job?.spec, spec.mayFollowDependency else { return nil }
-        let scheduled = spec.dependencies.filter { record($0)?.isScheduled == true }
+        let scheduled = spec.dependencies.filter { jobs.knownRecord(of: $0)?.isScheduled == true }
         if case .job(let key) = spec.placement.companion {
             return scheduled.contains(key) ? key : nil
         }
@@ -19,30 +19,38 @@ extension KeyRecord {
         return scheduled.count == 1 ? scheduled[0] : nil
     }
 
-    /// Returns the run on whose host alone the job's next run may start, or `nil` if any host will do.
+    /// Returns the run on whose host alone a run of this job may start, or `nil` if any host will do.
     ///
     /// - Parameters:
-    ///   - record: Returns the known record of a key.
-    ///   - candidate: Returns a host with its last known labels.
-    /// - Returns: The last successful run of the followed job, unless `hosts.require` excludes its host.
-    ///   Only a manual run follows a backfill.
+    ///   - key: The key of this job.
+    ///   - due: The undecided tick that would start, or `nil` for the job's present attempt.
+    ///   - jobs: The other jobs.
+    /// - Returns: The run that releases the tick, unless `hosts.require` excludes its host. Without one, a
+    ///   manual run follows the last success.
     package func followedRun(
-        record: (Key) -> KeyRecord?, candidate: (HostName) -> PlacementOrder.Candidate?
-    ) -> FollowedRun? {
-        guard let key = self.followedKey(record: record),
-            let host = record(key)?.schedule?.lastSuccess(
-                countsBackfills: self.schedule?.run?.isManual == true)?.host,
-            self.mayFollow(to: host, candidate: candidate)
+        of key: Key, forTick due: WallTime? = nil, in jobs: borrowing some JobLookup & ~Copyable
+    )
+        -> FollowedRun?
+    {
+        guard let followed = self.followedKey(in: jobs),
+            let dependency = jobs.knownRecord(of: followed)
         else { return nil }
-        return FollowedRun(key: key, host: host)
+        let manual = due == nil ? self.schedule?.run.flatMap { $0.isManual ? $0 : nil } : nil
+        let time = due ?? manual.map { $0.request?.tick ?? $0.tick }
+        guard let tick = self.dependentTick(of: key, due: time, in: jobs) else { return nil }
+        var host = manual == nil ? nil : dependency.schedule?.lastSuccess?.host
+        let run = dependency.dependencyRun(for: tick, jobs.calendar(of: followed))
+        if case .succeeded(let other) = run.state { host = other }
+        // mutant c17StepFollowsItsTick: if host != nil { host = dependency.schedule?.lastSuccess?.host }
+        guard let host, self.mayFollow(to: host, in: jobs) else { return nil }
+        return FollowedRun(key: followed, host: host)
     }
 
     /// Returns whether `hosts.require` permits a host, or that host's labels are unknown.
-    package func mayFollow(
-        to host: HostName, candidate: (HostName) -> PlacementOrder.Candidate?
-    ) -> Bool {
+    package func mayFollow(to host: HostName, in jobs: borrowing some JobLookup & ~Copyable) -> Bool
+    {
         guard let placement = self.job?.spec.placement else { return false }
-        if let known = candidate(host) { return PlacementOrder.isEligible(known, placement) }
+        if let known = jobs.candidate(host) { return PlacementOrder.isEligible(known, placement) }
         return placement.requiredHosts.isEmpty || placement.requiredHosts.contains(host.text)
     }
 }
@@ -51,15 +59,5 @@ extension JobSpec {
     /// Whether the job's ticks follow a dependency, if that has a schedule.
     package var mayFollowDependency: Bool {
         !self.dependencies.isEmpty && self.kind == .scheduled && self.placement.companion != .nobody
-    }
-}
-
-extension ScheduleState {
-    /// Returns the latest successful run that the history has.
-    func lastSuccess(countsBackfills: Bool) -> TickRunResult? {
-        for outcome in self.outcomes.reversed() where countsBackfills || !outcome.isBackfill {
-            if case .ended(let run) = outcome.kind, run.status == .succeeded { return run }
-        }
-        return nil
     }
 }

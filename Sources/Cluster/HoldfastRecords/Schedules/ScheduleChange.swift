@@ -116,7 +116,7 @@ package enum ScheduleChange: Hashable, Sendable {
         (state.decidedThrough, state.since, state.unknownThrough, state.pause) = (
             now, now, nil, nil
         )
-        (state.nextTick, state.droppedAt) = (now, state.droppedAt.map { min($0, now) })
+        state.nextTick = now
         if let limit = record.job?.spec.schedule?.historyLimit { state.trimHistory(to: limit) }
         var next = record
         (next.schedule, next.lastRequest) = (state, request)
@@ -138,9 +138,7 @@ package enum ScheduleChange: Hashable, Sendable {
         let previous = next.job?.spec.schedule
         let isSame = previous.map { $0.hasSameTicks(as: schedule) } ?? false
         var state = next.schedule ?? ScheduleState(since: now)
-        if !isSame, next.schedule != nil, exchange(&state.nextTick, with: now) <= now {
-            state.droppedAt = now
-        }
+        if !isSame { state.nextTick = now }
         if previous == nil {
             // C7: the last decided tick stays, because a slow request or clock must not repeat a tick.
             if next.schedule != nil {

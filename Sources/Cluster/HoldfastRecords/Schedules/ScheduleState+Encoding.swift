@@ -18,7 +18,8 @@ extension ByteWriter {
         self.write(state.unknownThrough) { $0.write($1) }
         self.write(state.resumedAt) { $0.write($1) }
         self.write(state.nextTick)
-        self.write(state.droppedAt) { $0.write($1) }
+        // The format has a place for one more time, which has no meaning.
+        self.write(WallTime?.none) { $0.write($1) }
     }
 
     private mutating func write(_ run: UnfinishedTick) {
@@ -112,7 +113,7 @@ extension ByteReader {
         state.unknownThrough = try self.optional { (r) throws(WireFormatError) in try r.wallTime() }
         state.resumedAt = try self.optional { (r) throws(WireFormatError) in try r.wallTime() }
         state.nextTick = try self.wallTime()
-        state.droppedAt = try self.optional { (r) throws(WireFormatError) in try r.wallTime() }
+        _ = try self.optional { (r) throws(WireFormatError) in try r.wallTime() }
         return state
     }
 

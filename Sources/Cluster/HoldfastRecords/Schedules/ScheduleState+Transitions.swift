@@ -7,6 +7,11 @@ extension ScheduleState {
         _ plan: DueTickDecisionPlan, _ schedule: JobSchedule, at now: WallTime, isKeyHeld: Bool
     ) {
         if let end = self.pause?.until, end <= now { (self.pause, self.resumedAt) = (nil, end) }
+        if let run = self.run, run.tick == plan.replacedAttempt, run.token == nil {
+            self.recordFinalOutcome(run, .replaced)
+            self.run = nil
+            self.startNextQueuedTick(schedule, at: now)
+        }
         var previous = self.decidedThrough
         // mutant c7MissedTickIsRecorded: []
         for missed in plan.missed {
@@ -23,10 +28,14 @@ extension ScheduleState {
             self.record(outcome, following: previous)
             previous = missed.last
         }
+        // A dependency can split the ticks of one catch-up among several plans.
+        let isPart =
+            plan.missed.last?.reason == .dependency || (plan.next.map { $0 <= now } ?? false)
+        let isCatchUp = plan.due.count > 1 || (schedule.missed.run == .all && isPart)
         for tick in plan.due {
             if self.isBusy || isKeyHeld || !self.queue.isEmpty {
                 self.handleOverlap(
-                    tick, following: previous, schedule, isCatchUp: plan.due.count > 1)
+                    tick, following: previous, schedule, isCatchUp: isCatchUp)
             } else {
                 self.run = UnfinishedTick(tick: tick)
             }
@@ -48,7 +57,7 @@ extension ScheduleState {
         // mutant c7TickOutlastsBackfill: false
         if self.run?.isBackfill == true {
             while self.queue.count >= limit {
-                self.record(TickOutcome(self.queue.removeFirst(), .skipped(.replaced)))
+                self.record(TickOutcome(self.queue.removeFirst(), .skipped(.overlap)))
             }
             return self.queue.append(tick)
         }

@@ -23,10 +23,7 @@ package struct ScheduleState: Hashable, Sendable {
     @Indirect package var held: UnacknowledgedLostTick?
     @Indirect package var pause: SchedulePause?
     /// The period of the maintenance window in which undecided ticks may have been due (C40).
-    package var windowPeriod: SchedulePause? {
-        get { self.rare?.windowPeriod }
-        set { self.rare = Rare(windowPeriod: newValue, droppedAt: self.droppedAt).unlessEmpty }
-    }
+    @Indirect package var windowPeriod: SchedulePause?
     /// The end of the latest pause that was removed from `pause`, from which `expect` counts.
     @Indirect package var resumedAt: WallTime?
     /// The latest tick outcomes, in the order in which they were recorded.
@@ -40,20 +37,6 @@ package struct ScheduleState: Hashable, Sendable {
     @Indirect package var unknownThrough: WallTime?
     /// The first undecided tick, or an earlier time before the present rule has had one decided.
     package var nextTick: WallTime
-    /// The time of the latest edit that may have discarded a due tick, for which no earlier run stands (C17).
-    package var droppedAt: WallTime? {
-        get { self.rare?.droppedAt }
-        set { self.rare = Rare(windowPeriod: self.windowPeriod, droppedAt: newValue).unlessEmpty }
-    }
-    @Indirect private var rare: Rare?
-
-    /// The fields that share one box, because few schedules have them.
-    private struct Rare: Hashable, Sendable {
-        var windowPeriod: SchedulePause?
-        var droppedAt: WallTime?
-
-        var unlessEmpty: Self? { self == Self() ? nil : self }
-    }
 
     package init(since: WallTime) {
         self.since = since
@@ -61,11 +44,8 @@ package struct ScheduleState: Hashable, Sendable {
     }
 
     /// The latest run that has ended, other than a backfill.
-    package var lastRun: TickRunResult? { self.lastRun(through: nil) }
-
-    /// Returns that run among those whose tick or request is no later than `time`.
-    func lastRun(through time: WallTime?) -> TickRunResult? {
-        for outcome in self.outcomes.reversed() where outcome.first <= time ?? outcome.first {
+    package var lastRun: TickRunResult? {
+        for outcome in self.outcomes.reversed() {
             // mutant c7BackfillChangesNoAlert: false
             let isIgnored = outcome.isBackfill
             if !isIgnored, case .ended(let result) = outcome.kind { return result }

@@ -92,19 +92,30 @@ package struct TickCalendar: Hashable, Sendable {
         self.schedule.previous(before: WallTime(milliseconds: instant.milliseconds + 1))
     }
 
+    /// Returns the latest tick that is due at `now` and undecided, or else the next undecided one.
+    package func tickToDecide(in state: ScheduleState, at now: WallTime) -> WallTime? {
+        guard let next = self.next(after: state.decidedThrough) else { return nil }
+        let end = self.tick(dueAt: now)
+        return next > end ? next : self.latestTick(through: end)
+    }
+
     /// Returns the last time at which the run of an undecided tick may start (C7).
     ///
     /// Without a `missed` in the file, a tick can be an hour late, but less than halfway to the next
-    /// one. That time counts from `waitedUntil`, the end of its wait for a scheduled dependency.
+    /// one. That time counts from `waitedUntil`, the end of its wait for a scheduled dependency. A tick
+    /// under the job's own pause runs only if `missed` asks for that.
     package func deadline(of tick: WallTime, in state: ScheduleState, waitedUntil: WallTime?)
         -> WallTime
     {
         func milliseconds(_ duration: Duration) -> Int64 { duration.wholeNanoseconds / 1_000_000 }
         let due = self.due(tick)
+        if self.definition.missed.run == .none, state.pause?.covers(due) == true {
+            return WallTime(milliseconds: due.milliseconds - 1)
+        }
         let minimum = milliseconds(self.definition.missed.maximumAge)
         let earliest = WallTime(milliseconds: due.milliseconds + minimum)
         // mutant c7LateTickRuns: false
-        guard self.definition.hasDefaultMissedPolicy, state.pause?.covers(due) != true else {
+        guard self.definition.hasDefaultMissedPolicy else {
             return earliest
         }
         let half = self.next(after: tick).map { ($0.milliseconds - tick.milliseconds - 1) / 2 }

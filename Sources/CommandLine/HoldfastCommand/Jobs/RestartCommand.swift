@@ -19,16 +19,17 @@ struct RestartCommand: ParsableCommand {
             and none follows one that has failed or has exceeded --timeout.
 
             Several jobs are restarted in turn, dependencies first, until one fails, and each line \
-            begins with the job's name. A pattern or a template does not select a job that is stopped, has \
-            finished, or has 'restart: never'.
+            begins with the job's name. A pattern or a template passes over scheduled jobs and queues, and over \
+            a job that is stopped, has finished, or has 'restart: never'.
 
             A job that a deployment is changing is not restarted, and neither is a running migration.
 
             EXIT STATUS:
-              0   The job is running, or is scheduled for its next tick.
+              0   The job is running.
               1   The job failed, or must not be restarted now.
               3   The job was not running when --timeout expired.
               4   The job does not exist.
+              65  The job has a schedule, or could not start again.
               69  There is no quorum, or the agent is unreachable.
               75  The outcome is unknown.
 
@@ -49,9 +50,13 @@ struct RestartCommand: ParsableCommand {
     func run() throws {
         let client = try self.connection.client()
         var jobs = try JobSelection(self.keys, to: "restart", client) {
-            ![.finished, .stopped].contains($0.phase) && !$0.neverRestarts
+            ![.finished, .stopped].contains($0.phase) && !$0.neverRestarts && $0.stoppedBy == nil
+                && !$0.canBePaused
         }
         try jobs.sortForRestart(client)
+        if let key = jobs.keys.first(where: { jobs.statuses[$0]?.timeZone != nil }) {
+            throw APIFailure.restart(ofScheduledJob: key)
+        }
         let dependencies = Set(jobs.keys.flatMap(jobs.dependencies))
         let pools = Dictionary(grouping: jobs.keys) { $0.template ?? $0 }
         try jobs.forEachUntilFailure(grouping: { $0.template ?? $0 }) { key in
@@ -119,11 +124,11 @@ struct RestartCommand: ParsableCommand {
             exitStatus: isOnItsWay ? .notRunning : .negative)
     }
 
-    /// Returns whether a restart gives a key a run of its own, unlike a schedule, a queue or a template and its keys.
+    /// Returns whether a restart gives a key a run of its own, unlike a queue or a template and its keys.
     private static func hasRunToJudge(_ key: Key, _ job: KeyDocument?, _ client: HoldfastClient)
         -> Bool
     {
-        guard let job, job.desiredState != .absent, job.timeZone == nil, job.tasks == nil,
+        guard let job, job.desiredState != .absent, job.tasks == nil,
             !job.isTemplate,
             !job.isClusterAlerts, !ReservedKeyPrefixes.contains(job.key)
         else { return false }

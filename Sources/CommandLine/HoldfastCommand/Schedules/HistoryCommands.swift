@@ -103,7 +103,7 @@ struct WhyCommand: ParsableCommand {
 
             EXIT STATUS:
               0   The job or tick succeeded, is running, or is not due yet.
-              1   The job or tick failed, or the tick did not run or was lost.
+              1   The job or tick failed, or the tick did not run or was cut short.
               3   The job is not running, or no tick is known at that time.
               4   The job does not exist.
               65  With --at: the job has no schedule, or the time is invalid.
@@ -155,10 +155,10 @@ struct WhyCommand: ParsableCommand {
         } else {
             Output.line(tick.explanation(formatter))
         }
+        // A later tick may be unable to start, for example because a dependency has failed.
+        if self.at == nil, document.hasFailed { throw ExitCode(ExitStatusCode.negative.rawValue) }
         switch tick.outcome {
-        // A later tick cannot start, for example because a dependency has failed.
-        case .ran where self.at == nil && document.hasFailed,
-            .running where self.at == nil && document.failure?.kind == .overdue:
+        case .ran where RunNowCommand.exitStatus(of: tick) != 0:
             throw ExitCode(ExitStatusCode.negative.rawValue)
         case .ran, .running, .pending, .queued, .undecided: return
         case .failed, .failedToStart, .skipped, .missed, .lost, .held, .rescheduled:

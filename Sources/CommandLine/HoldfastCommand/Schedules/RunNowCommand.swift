@@ -16,12 +16,12 @@ struct RunNowCommand: ParsableCommand {
             The request is refused if the job is already running. If a tick (scheduled run) is \
             due during the manual run, the schedule's 'overlap' setting applies.
 
-            With --at, the job gets that past tick in HOLDFAST_TICK. Arguments after '--' are added \
+            With --at, the job gets that past tick in HOLDFAST_TICK. Its command must mention that \
+            variable, or its schedule must have 'backfill: true'. Arguments after '--' are added \
             to its command. With either, the command waits for its turn, and then as with --wait.
 
             A run with arguments, or for a tick before the latest, is a backfill. It neither causes \
-            nor clears an alert, and releases no dependent. The latest tick that falls due \
-            meanwhile runs after it.
+            nor clears an alert. The latest tick that falls due meanwhile runs after it.
 
             With --wait, the command waits for the run and its retries, and shows their output on \
             standard error. The exit status is then \
@@ -35,7 +35,7 @@ struct RunNowCommand: ParsableCommand {
               1   The job is stopped.
               4   The job does not exist.
               65  The job has no schedule, the time is no past tick, or the job would
-                  ignore the arguments.
+                  ignore the time or the arguments.
               75  The job is already running, or --timeout expired.
 
             EXAMPLES:

@@ -35,8 +35,8 @@ struct PauseCommand: ParsableCommand {
             A run in progress continues. Queued ticks (scheduled runs) and retries wait until the \
             pause ends. 'holdfast run-now' still starts a run.
 
-            Ticks that were due during the pause count as missed, except for those in its last 30 \
-            seconds. They run afterwards only if the schedule's 'missed' setting asks for that.
+            Ticks that were due during the pause count as missed. They run afterwards only if the \
+            schedule has 'missed: once' or 'missed: all'.
 
             A paused queue accepts tasks but starts none. Its running tasks continue.
 
@@ -179,7 +179,7 @@ struct ResumeCommand: ParsableCommand {
 }
 
 extension KeyDocument {
-    fileprivate var canBePaused: Bool { self.timeZone != nil || self.tasks != nil }
+    var canBePaused: Bool { self.timeZone != nil || self.tasks != nil }
 }
 
 extension HoldfastClient {
@@ -239,13 +239,14 @@ struct AcknowledgeCommand: ParsableCommand {
             job does not run again until you acknowledge the loss.
 
             First check how much work the lost run completed. This command then records the tick \
-            (scheduled run) as lost, or repeats it with --again.
+            (scheduled run) as lost, or repeats it with --again. Once a later tick is due, --again \
+            needs a job that reads its tick, like 'holdfast run-now --at'.
 
             EXIT STATUS:
               0   The loss was acknowledged.
               1   The job has no held tick.
               4   The job does not exist.
-              65  The job has no schedule.
+              65  The job has no schedule, or cannot run for a past tick.
 
             EXAMPLES:
               # Accept the loss and continue with the next scheduled run.

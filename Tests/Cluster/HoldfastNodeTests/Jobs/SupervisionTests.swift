@@ -105,9 +105,8 @@ struct SupervisionTests {
     func finishedDependency() throws {
         var cluster = try TestCluster.serving()
         func reasons() -> [UnmetDependency.Reason]? {
-            cluster.cachedRecord(self.app, on: self.a)?.unmetDependencies(
-                record: { cluster.cachedRecord($0, on: self.a) }, isClosed: { _ in false }
-            ).map(\.reason)
+            let dependency = cluster.cachedRecord(self.db, on: self.a) ?? KeyRecord()
+            return dependency.reasonToWait(for: nil, nil) { _ in false }.map { [$0] } ?? []
         }
         cluster.declare(self.app, preferring: self.c) { $0.dependencies = [self.db] }
         #expect(reasons() == [.missing])
@@ -167,8 +166,7 @@ struct SupervisionTests {
             $0.placement.require = $0.placement.prefer
             $0.schedule = schedule
         }
-        // The last run overlaps the next tick, for which it then stands.
-        for (code, seconds) in [(0, 1), (1, 1), (0, 5)] as [(UInt8, Int)] {
+        for (code, seconds) in [(0, 1), (1, 1), (0, 3)] as [(UInt8, Int)] {
             let isRunning = cluster.run(
                 until: { !$0.runners(of: self.db).isEmpty }, within: .seconds(5))
             try #require(isRunning)
@@ -180,7 +178,7 @@ struct SupervisionTests {
             if code == 0 { cluster.exit(self.app, on: name(host), code: 0) }
         }
         let outcomes = cluster.cachedRecord(self.app, on: self.a)?.schedule?.outcomes
-        #expect(outcomes?.filter { $0.kind == .missed(.dependency) }.map(\.count) == [2])
+        #expect(outcomes?.filter { $0.kind == .missed(.dependency) }.map(\.count) == [1])
     }
 
     @Test(

@@ -22,6 +22,8 @@ package enum FaultProfile: String, CaseIterable, Sendable {
     case ticks
     /// Two pipelines rename, move, split, retry and undo the jobs of their sets.
     case sets
+    /// Every feature at once: sets, schedules, chains, windows, queues, pools, templates, drains, restores and releases.
+    case together
     /// Clients write bound entries, while agents crash and the network is partitioned.
     case entries
     /// Many processes contend for locks, while hosts and agents fail and restart.
@@ -150,6 +152,7 @@ package enum FaultProfile: String, CaseIterable, Sendable {
             (settings.hasSets, settings.plan.ignoredStopSignals) = (true, 0.5)
             if seed % 9 == 4 { (settings.plan.loss, settings.plan.agentCrashes) = (0.1, 10) }
             return settings
+        case .together: return Self.together(seed)
         case .addresses: return Self.addresses(seed)
         case .durations: return Self.durations(seed)
         case .releases: return Self.releases(seed)
@@ -180,6 +183,35 @@ package enum FaultProfile: String, CaseIterable, Sendable {
         settings.faultPhase = .seconds(30)
         settings.convergencePhase = .seconds(30)
         change(&settings.plan)
+        return settings
+    }
+
+    /// Returns the settings of the `together` profile.
+    ///
+    /// Every third seed has no faults but those of its tasks, and every tenth has restores or two releases.
+    private static func together(_ seed: UInt64) -> SimulationSettings {
+        var settings = Self.short(seed, keys: 1) { plan in
+            plan.failedExits = 0.15
+            guard seed % 3 != 0 else { return }
+            (plan.loss, plan.duplication, plan.delay) = (0.01, 0.02, .milliseconds(10))
+            (plan.longDelays, plan.longDelay) = (0.003, .seconds(2))
+            (plan.isolations, plan.maximumCutDuration) = (0.4, .seconds(8))
+            (plan.agentCrashes, plan.guardDisconnections) = (0.7, 0.2)
+            (plan.powerCuts, plan.shutdowns, plan.restartDelay) = (0.3, 0.1, .seconds(20))
+        }
+        settings.hostCount = seed % 4 == 0 ? 4 : 3
+        settings.lease = .defaults()
+        settings.hasBusiness = true
+        settings.hasQueues = true
+        // The checks of a template's keys assume that no record is lost.
+        settings.hasStoredTemplate = seed % 10 != 7
+        settings.hasTwoReleases = seed % 10 == 4
+        (settings.faultPhase, settings.convergencePhase) = (.seconds(120), .seconds(45))
+        (settings.tombstoneThreshold, settings.tombstoneGCInterval) = (1, .seconds(20))
+        if seed % 10 == 7 {
+            (settings.plan.majorityLosses, settings.plan.backups) = (1, 3)
+            settings.initialMemberCount = settings.hostCount
+        }
         return settings
     }
 

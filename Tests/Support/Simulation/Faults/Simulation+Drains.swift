@@ -69,10 +69,6 @@ extension Simulation {
             && eligible.contains { self.chosenHost($0.name)?.drain == nil }
     }
 
-    func calendar(of key: Key) -> TickCalendar? {
-        self.chosen(key)?.job?.spec.schedule.flatMap { try? TickCalendar($0, key: key, zone: .utc) }
-    }
-
     private mutating func checkProgress(of key: Key) {
         guard let record = self.chosen(key), let problem = self.unexplainedWait(of: key, record)
         else {
@@ -90,13 +86,7 @@ extension Simulation {
     private func unexplainedWait(of key: Key, _ record: KeyRecord) -> String? {
         guard self.hasPermittedHost(for: record.job?.spec.placement) else { return nil }
         func isMet(_ tick: WallTime?) -> Bool {
-            record.unmetDependencies(
-                forTick: tick, record: self.chosen, calendar: self.calendar,
-                isClosed: { session in
-                    self.indices(of: session.host).first.flatMap(self.chosenSession)?
-                        .proves(closed: session.epoch) == true
-                }
-            ).isEmpty
+            record.unmetDependencies(of: key, forTick: tick, in: self).isEmpty
         }
         guard record.isScheduled else { return isMet(nil) ? self.convergenceProblem(of: key) : nil }
         let time = self.clusterTime
@@ -118,11 +108,11 @@ extension Simulation {
                 let latest = self.calendar(of: key)?.latestTick(through: id.tick),
                 latest.milliseconds > state.since.milliseconds + 3000
             else { continue }
-            // The clocks of the hosts differ by up to a second.
             let hasSucceeded = state.outcomes.contains {
-                guard case .ended(let run) = $0.kind, !$0.isBackfill else { return false }
-                return run.status == .succeeded
-                    && run.endedAt.milliseconds > latest.milliseconds - 1500
+                guard case .ended(let run) = $0.kind, $0.request?.hasArguments != true else {
+                    return false
+                }
+                return run.status == .succeeded && $0.request?.tick ?? $0.first >= latest
             }
             guard !hasSucceeded else { continue }
             self.checker.fail(

@@ -17,6 +17,7 @@ extension Simulation {
         self.checkMissedTicks()
         self.stepDeployments()
         self.stepSets()
+        self.stepBusiness()
         self.stepAddresses()
         if self.haveFaultsEnded {
             if !self.hasConverged { self.lastUnconvergedAt = self.now }

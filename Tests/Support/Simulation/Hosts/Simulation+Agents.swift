@@ -13,6 +13,7 @@ extension Simulation {
             host: self.names[host], incarnation: self.random.next(), labels: self.labels(of: host),
             address: "\(self.names[host]):7000",
             lease: self.leaseDurations[host].map(self.settings.lease.scaled) ?? self.settings.lease)
+        settings.release = Version.text
         settings.vmGeneration = self.vmGeneration(of: host)
         self.hosts[host].agentGeneration = self.hosts[host].generation
         if self.reachesStore(host) { settings.engine = self.settings.engine }
@@ -290,7 +291,23 @@ extension Simulation {
         guard let record else { return "nothing" }
         let holder = record.holder.map { "\($0.session)" } ?? "nobody"
         let wanted = record.shouldRun ? "wanted" : "not wanted"
-        return "#\(record.token) held by \(holder), \(wanted)"
+        let text = "#\(record.token) held by \(holder), \(wanted)"
+        guard let state = record.schedule else { return text }
+        func time(_ time: WallTime) -> String { "\(time.milliseconds % 1_000_000)" }
+        let parts = [
+            text, "decided \(time(state.decidedThrough))",
+            state.run.map { "run \(time($0.tick))" },
+            state.queue.isEmpty ? nil : "queue \(state.queue.map(time))",
+            state.outcomes.last.map { outcome in
+                guard case .ended(let run) = outcome.kind else {
+                    return "\(time(outcome.last)) \(outcome.kind)"
+                }
+                return "\(time(outcome.last)) \(run.status) on \(run.host)"
+            },
+            record.mark.map { "mark \($0.number) \($0.attempt.change) \($0.attempt.phase)" },
+            record.window == nil ? nil : "in a window",
+        ]
+        return parts.compactMap(\.self).joined(separator: ", ")
     }
 
     /// Returns a random duration for the preparation of a launch, which runs on its own thread
@@ -308,6 +325,7 @@ extension Simulation {
         self.checker.checkDependencies(of: name, spec)
         self.checkLaunchAfterTicks(name, spec)
         self.checkLaunchByOperators(name, spec, on: host)
+        self.checkLaunchByCalendar(name)
         if self.isWitness(self.hosts[host]), self.isMember(self.hosts[host]) {
             self.checker.fail(.launchRequiresClaim, "the witness launches \(name)")
         }

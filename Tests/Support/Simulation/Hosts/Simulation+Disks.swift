@@ -78,6 +78,7 @@ extension Simulation {
             return
         }
         self.log(nil, "chosen", "\(register.key) at \(accepted.ballot): \(Self.text(record))")
+        if let key = register.jobKey { self.observeBusiness(key, record) }
     }
 
     /// Stalls a host's disk for `duration`.

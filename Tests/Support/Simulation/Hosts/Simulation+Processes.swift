@@ -34,6 +34,7 @@ extension Simulation {
         self.startControlledJob(host, name)
         if self.settings.hasSupervision || self.settings.hasDeployments || self.settings.hasSets
             || self.settings.hasAddresses || self.settings.hasStoredTemplate
+            || self.settings.hasBusiness
         {
             self.startJob(host, spec)
         }

@@ -127,7 +127,7 @@ extension Simulation {
         }
         guard self.settings.hasSupervision, let record = self.chosen(key) else { return true }
         return self.hasGoodHost(record)
-            && record.unmetDependencies(record: self.chosen, isClosed: { _ in false }).isEmpty
+            && record.unmetDependencies(of: key, in: self).isEmpty
             && (record.job?.spec.dependencies ?? []).allSatisfy {
                 self.hasGoodHost(self.chosen($0)) && self.chosen($0)?.isScheduled == false
             }

@@ -5,7 +5,7 @@ import HoldfastRecords
 
 /// The checks of backfills (I86) and of ticks that wait (I88).
 extension InvariantChecker {
-    /// Checks that a job and its dependents are judged as if it had had no backfill.
+    /// Checks that a job is judged as if it had had no backfill, and that no run with arguments decides for a dependent.
     mutating func checkBackfills(_ key: String, _ record: KeyRecord, _ added: [TickOutcome]) {
         guard let state = record.schedule, state.held == nil,
             state.outcomes.contains(where: \.isBackfill) || state.run?.isBackfill == true
@@ -24,8 +24,17 @@ extension InvariantChecker {
             [
                 record.alert(at: time)?.kind, record.unrunTickAlert(at: time)?.text,
                 record.isHealthy(at: time),
-                record.reasonToWait(forTick: time, calendar) { _ in false } == nil,
             ]
+        }
+        var withoutArguments = record
+        withoutArguments.schedule?.outcomes.removeAll { $0.request?.hasArguments == true }
+        if state.run?.request?.summary.hasArguments == true { withoutArguments.schedule?.run = nil }
+        let tick = DependentTick(time, of: calendar)
+        if record.dependencyRun(for: tick, calendar)
+            != withoutArguments.dependencyRun(for: tick, calendar)
+        {
+            self.fail(
+                .backfillIsInvisible, "a run of \(key) with arguments decides a dependent's tick")
         }
         if verdicts(record) != verdicts(plain) {
             self.fail(
@@ -86,7 +95,7 @@ extension Simulation {
     }
 
     mutating func checkLaunchByOperators(_ name: RunID, _ spec: JobSpec, on host: Int) {
-        guard self.settings.hasOperators else { return }
+        guard self.settings.hasOperators || self.settings.hasBusiness else { return }
         if spec.command.contains(Self.operatorArgument), spec.role != .operator {
             self.checker.fail(.argumentsLimitRights, "\(name) has more rights than its client")
         }
@@ -94,19 +103,43 @@ extension Simulation {
         if case .job(let key) = spec.placement.companion { followed = key }
         guard let followed, spec.placement.companion != .nobody, spec.placement.require.isEmpty,
             let id = self.checker.ticks[name.key]?.claims[name.token]?.id,
-            let dependency = self.chosen(followed), let state = dependency.schedule,
-            dependency.isScheduled
+            let key = try? Key(name.key), let dependency = self.chosen(followed),
+            let state = dependency.schedule, dependency.isScheduled
         else { return }
-        var runs: [TickRunResult] = []
-        for outcome in state.outcomes where id.isManual || !outcome.isBackfill {
-            if case .ended(let run) = outcome.kind, run.status == .succeeded { runs.append(run) }
+        let successes = state.outcomes.compactMap { outcome -> (TickOutcome, HostName)? in
+            guard case .ended(let run) = outcome.kind, run.status == .succeeded else { return nil }
+            return (outcome, run.host)
         }
-        // A host may not know yet that the dependency has succeeded again elsewhere.
-        let recent = self.clusterTime.milliseconds - 30_000
-        let first = runs.lastIndex { $0.endedAt.milliseconds < recent } ?? 0
-        guard !runs.isEmpty, !runs[first...].contains(where: { $0.host == self.names[host] })
-        else { return }
+        let periods = self.periods(of: followed, for: id.tick, of: key)
+        let isBeside = successes.contains { outcome, other in
+            let tick = outcome.request?.tick ?? outcome.first
+            let counts =
+                outcome.request?.hasArguments != true && periods.contains { $0.contains(tick) }
+            return other == self.names[host] && (counts || id.isManual)
+        }
+        guard !isBeside, !successes.isEmpty || !id.isManual else { return }
         self.checker.fail(
-            .chainStaysOnHost, "\(name) runs on \(self.names[host]), unlike \(followed)")
+            .chainStaysOnHost,
+            "\(name) runs tick \(id.tick) on \(self.names[host]), unlike \(followed)")
+    }
+
+    /// Returns the ticks of a dependency that count for a tick of a dependent, by each calendar that a host may know.
+    private func periods(of dependency: Key, for tick: WallTime, of dependent: Key)
+        -> [Range<WallTime>]
+    {
+        func times(of key: Key) -> [BusinessWorkload.Times] {
+            let earlier = self.business.calendar.recentTimes[key]?.filter {
+                self.now < $0.value + .seconds(20)
+            }
+            return [BusinessWorkload.Times(self.chosen(key)?.job?.spec)].compactMap(\.self)
+                + (earlier ?? [:]).keys
+        }
+        return times(of: dependency).flatMap { first in
+            times(of: dependent).map { second in
+                let end = max(
+                    first.next(after: tick), first.latest(through: second.next(after: tick)))
+                return first.latest(through: tick)..<end
+            }
+        }
     }
 }

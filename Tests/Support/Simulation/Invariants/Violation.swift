@@ -162,7 +162,7 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         case windowKeepsOwnState = "I87"
         /// By default, a tick is missed only after half its interval, and not while its dependency runs.
         case lateTickRuns = "I88"
-        /// A tick starts on the host of its scheduled dependency.
+        /// A tick starts on a host where its scheduled dependency has succeeded for that tick.
         case chainStaysOnHost = "I89"
         /// No run has more rights than the client that has chosen its arguments.
         case argumentsLimitRights = "I90"
@@ -180,6 +180,12 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         case portsAreExclusive = "I96"
         /// Without faults, callers on all hosts together start no more keys than `max_instances`.
         case keysStayWithinLimit = "I97"
+        /// Every tick of the jobs files runs, waits, has a recorded reason, or is listed as given up.
+        case noTickIsLost = "I98"
+        /// No tick starts under two names.
+        case tickHasOneName = "I99"
+        /// Nothing that a maintenance window holds starts, except by name.
+        case windowHolds = "I100"
         /// A view allocates each sequence number once, and none that a member knows to be in use.
         case allocatedOnce = "N3"
         /// A returned sequence number is durable on all members of the view.

@@ -119,6 +119,9 @@ package struct SimulationStatistics: Equatable, Sendable {
     package var deployments = 0
     package var linkFlaps = 0
     package var reverts = 0
+    /// The scheduled runs, and the commands for a maintenance window, of the `together` profile.
+    package var ticks = 0
+    package var windowCommands = 0
     /// The number of joins that an invitation allowed, including repeated ones.
     package var invitedHosts = 0
     /// The number of successful requests to agreed sequences.
@@ -195,7 +198,8 @@ package struct SimulationStatistics: Equatable, Sendable {
             ("tasks held", \.heldTasks), ("rival dispatches", \.rivalOperations),
             ("unreadable answers", \.unreadableAnswers),
             ("alerts", \.alerts), ("runs in histories", \.recordedRuns),
-            ("deployments", \.deployments), ("reverts", \.reverts), ("link flaps", \.linkFlaps),
+            ("deployments", \.deployments), ("reverts", \.reverts), ("ticks", \.ticks),
+            ("window commands", \.windowCommands), ("link flaps", \.linkFlaps),
             ("revisions saved", \.savedRevisions), ("hosts invited", \.invitedHosts),
             ("agreed numbers", \.agreedNumbers),
             ("hooks and probes", \.hooksAndProbes), ("runner failures", \.runnerFailures),

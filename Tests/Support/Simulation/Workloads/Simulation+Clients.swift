@@ -53,7 +53,7 @@ extension Simulation {
             self.checker)
         if case .syncAll = request { self.recordListing(id, on: host) }
         // The model of the clients has no maintenance windows.
-        if !self.settings.hasOperators {
+        if !self.settings.hasOperators, !self.settings.hasBusiness {
             self.jobHistory.recordRequest(id, request, at: self.now - .zero)
         }
         self.entryHistory.recordRequest(id, request, at: self.now - .zero)

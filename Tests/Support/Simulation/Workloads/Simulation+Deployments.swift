@@ -298,8 +298,9 @@ extension Simulation {
     /// Gives a migration the time to meet the next deployment.
     mutating func startDeployedJob(_ host: Int, _ name: RunID) {
         let keys =
-            [DeploymentWorkload.migration, DeploymentWorkload.backfill] + SetWorkload.migrations
-        guard self.settings.hasDeployments || self.settings.hasSets,
+            [DeploymentWorkload.migration, DeploymentWorkload.backfill, BusinessWorkload.migration]
+            + SetWorkload.migrations
+        guard self.settings.hasDeployments || self.settings.hasSets || self.settings.hasBusiness,
             keys.contains(where: { $0.text == name.key })
         else { return }
         self.hosts[host].children[name]?.remainingLifetime = self.random.duration(upTo: .seconds(3))
@@ -342,7 +343,7 @@ extension Simulation {
     mutating func awaitDeployments() -> Bool {
         func problem(_ simulation: Simulation) -> String? {
             simulation.checker.deployments.ledger.rows.first { !$0.isSettled }?.summary
-                ?? (DeploymentWorkload.keys + SetWorkload.keys).first {
+                ?? (DeploymentWorkload.keys + SetWorkload.keys + BusinessWorkload.keys).first {
                     simulation.chosen($0)?.hasLooseMark == true
                 }
                 .map { "\($0) still has the mark \(simulation.chosen($0)?.fence ?? 0)" }

@@ -68,7 +68,7 @@ extension Simulation {
         for key in self.keys { self.request(.change(key, .window(change)), on: host) }
     }
 
-    private mutating func drawManualRun(_ key: Key) -> RequestedScheduleChange {
+    mutating func drawManualRun(_ key: Key) -> RequestedScheduleChange {
         let (calendar, decided) = (
             self.calendar(of: key), self.chosen(key)?.schedule?.decidedThrough
         )
@@ -174,10 +174,15 @@ extension Simulation {
 
     /// Returns whether a dependency keeps a tick from starting, or has until a moment ago.
     func waitsForDependency(_ key: Key, _ record: KeyRecord, tick: WallTime?) -> Bool {
-        let unmet = record.unmetDependencies(
-            forTick: tick, record: self.chosen, calendar: self.calendar, isClosed: { _ in false })
-        let end = record.endOfWait(
-            of: tick ?? self.clusterTime, for: unmet, record: self.chosen, at: self.clusterTime)
-        return !unmet.isEmpty || self.clusterTime.milliseconds - (end?.milliseconds ?? 0) < 8000
+        guard record.unmetDependencies(of: key, forTick: tick, in: self).isEmpty else {
+            return true
+        }
+        let end = record.tickDecision(of: key, at: self.clusterTime, in: self)?.waitedUntil
+        let last = (record.job?.spec.dependencies ?? []).compactMap {
+            self.chosen($0)?.schedule?.lastRun?.endedAt
+        }
+        return (last + [end].compactMap(\.self)).contains {
+            self.clusterTime.milliseconds - $0.milliseconds < 8000
+        }
     }
 }

@@ -17,7 +17,9 @@ extension Simulation {
         for host in self.hosts.indices { self.scheduleQueuePoll(host) }
         self.observePacing()
         guard !self.haveFaultsEnded else { return self.startQueues() }
-        for _ in 0..<self.drawCount(Self.queueRequestsPerSecond) { self.sendRandomQueueRequest() }
+        for _ in 0..<self.drawCount(Self.queueRequestsPerSecond * self.settings.clientActivity) {
+            self.sendRandomQueueRequest()
+        }
     }
 
     // MARK: Clients

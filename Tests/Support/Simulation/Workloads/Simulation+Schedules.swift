@@ -63,7 +63,7 @@ extension Simulation {
             let calendar = try? TickCalendar(schedule, key: key, zone: .utc),
             let next = calendar.next(after: state.decidedThrough)
         else { return nil }
-        if self.settings.hasOperators,
+        if self.settings.hasOperators || self.settings.hasBusiness,
             record.window != nil || self.waitsForDependency(key, record, tick: next)
                 || self.waitsForDependency(
                     key, record, tick: calendar.latestTick(through: self.clusterTime))

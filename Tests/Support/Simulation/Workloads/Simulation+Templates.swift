@@ -49,10 +49,12 @@ extension Simulation {
         if self.haveFaultsEnded {
             self.finishTemplate(template)
         } else {
-            if self.chosen(template)?.job == nil || self.random.chance(0.15) {
+            if self.chosen(template)?.job == nil
+                || self.random.chance(0.15 * self.settings.clientActivity)
+            {
                 self.operate(template)
             }
-            for _ in 0..<self.drawCount(4) {
+            for _ in 0..<self.drawCount(4 * self.settings.clientActivity) {
                 self.addCaller(
                     of: self.random.pick(self.templates.keys),
                     on: self.random.below(self.hosts.count))
