@@ -19,6 +19,8 @@ package struct JobsFile: Sendable {
         var hasDefaultTimeZone = false
         /// The hazards that only the parser can find, such as values that YAML has changed.
         var sourceHazards: [JobHazard] = []
+        /// The job that the schedule's `after` names.
+        var after: Key?
     }
 
     /// The name of the file, or a description of the merged files.
@@ -66,6 +68,11 @@ package struct JobsFile: Sendable {
     ///
     /// - Throws: `InvalidConfigFileError` with all errors in the file.
     package static func parse(bytes: [UInt8], file: String) throws(InvalidConfigFileError) -> Self {
+        try Self.merging([(file, bytes)])
+    }
+
+    /// Parses one of several files, in which each step of a chain has yet to get its times.
+    static func parsePart(bytes: [UInt8], file: String) throws(InvalidConfigFileError) -> Self {
         var diagnostics = DiagnosticCollector(file: file)
         var parser = JobsFileParser()
         parser.parse(bytes, &diagnostics)

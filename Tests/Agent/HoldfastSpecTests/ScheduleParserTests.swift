@@ -105,7 +105,10 @@ struct ScheduleParserTests {
                     + "this host's tz database"
             ),
             ("{cron: \"@daily\", overlap: allow}", "never runs twice at once"),
-            ("{cron: \"@daily\", calendar: daily}", "one of 'cron', 'calendar' and 'every'"),
+            (
+                "{cron: \"@daily\", calendar: daily}",
+                "one of 'cron', 'calendar', 'every' and 'after'"
+            ),
             ("{timezone: UTC}", "the schedule requires 'cron'"),
             ("{every: 10ms}", "not between 1s and"),
             ("{every: 5m, dst: {gap: skip}}", "'dst' cannot be combined with 'every'"),

@@ -12,6 +12,8 @@ struct JobFieldCodec {
     var write: (JobSpec, _ includeDefaults: Bool) -> YAMLNode?
     /// Whether `%i` in this field of a template expands to the instance name.
     var expandsInstance = false
+    /// The only subfield in which `%i` expands, if it does not in the whole field.
+    var instanceSubfield: String?
     /// The inherited fields that this field overrides entirely.
     ///
     /// If the list is empty, mappings are merged key by key.
@@ -163,12 +165,15 @@ extension JobFieldCodec {
                 // Reuse an inherited schedule that is already parsed, because thousands of jobs may
                 // share it.
                 job.schedule =
-                    job.layers.lazy.compactMap(\.schedule).first { $0.position == node.position }
+                    job.layers.lazy.compactMap(\.schedule).first {
+                        $0.position == node.position && $0.after == nil
+                    }
                     ?? ScheduleParser.parse(node, &diagnostics)
                 job.spec.schedule = job.schedule?.schedule
                 job.fieldPositions[.schedule] = job.schedule?.rulePosition
             },
-            write: { spec, _ in spec.schedule?.yaml }, overrides: [.schedule])
+            write: { spec, _ in spec.schedule?.yaml }, instanceSubfield: "after",
+            overrides: [.schedule])
     }
 }
 

@@ -24,6 +24,12 @@ extension JobDocument {
         let job = JobParser(root, of: "a job", &diagnostics)
         let spec = job.finish(at: root.position, &diagnostics)
         if let key { _ = job.schedule?.validator?.validate(for: key, &diagnostics) }
+        if let schedule = job.schedule, schedule.after != nil {
+            diagnostics.report(
+                schedule.rulePosition,
+                "only a jobs file can have 'after'; give the job the times of the other job, and "
+                    + "list that job in 'depends_on'")
+        }
         let errors = diagnostics.sortedErrors()
         guard errors.isEmpty, let spec else {
             throw JobDocumentError(

@@ -26,7 +26,10 @@ extension JobHazard {
             return nil
         }
         return Self.missingSchedule(
-            of: dependent.key, field: .dependsOn, "depends on the scheduled job \(name)", mayUseType
+            of: dependent.key, field: .dependsOn, "depends on the scheduled job \(name)",
+            remedy:
+                "add 'schedule: {after: \(YAMLWriter.inlineScalar(dependency.key.text))}' to run it after each tick",
+            mayUseType
         )
     }
 
@@ -39,17 +42,18 @@ extension JobHazard {
         let relation =
             old.key == job.key
             ? "was a scheduled job" : "has the work of the scheduled job \(quoted(old.key.text))"
-        return Self.missingSchedule(of: job.key, field: .schedule, relation, mayUseType)
+        return Self.missingSchedule(
+            of: job.key, field: .schedule, relation, remedy: "give it a 'schedule'", mayUseType)
     }
 
     private static func missingSchedule(
-        of key: Key, field: JobField, _ relation: String, _ mayUseType: Bool
+        of key: Key, field: JobField, _ relation: String, remedy: String, _ mayUseType: Bool
     ) -> JobHazard {
         Self(
             key: key, field: field,
             problem: "\(quoted(key.text)) \(relation), but has no 'schedule', so it would start "
                 + "again each time that it ends",
-            remedy: "give it a 'schedule', or add '\(Self.serviceField(mayUseType))' if it should "
+            remedy: "\(remedy), or add '\(Self.serviceField(mayUseType))' if it should "
                 + "keep running")
     }
 

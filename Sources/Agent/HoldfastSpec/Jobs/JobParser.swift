@@ -47,6 +47,11 @@ struct JobParser {
             field.codec.read(node, &self, &diagnostics)
             self.misreadValues += MisreadValue.all(in: node, of: field)
         }
+        if let key = self.schedule?.after, !self.spec.dependencies.contains(key) {
+            self.spec.dependencies = (self.spec.dependencies + [key]).sorted()
+            self.fieldPositions[.dependsOn] =
+                self.fieldPositions[.dependsOn] ?? self.fieldPositions[.schedule]
+        }
         // Skip this check after merging. An inherited default that does not apply to the job is
         // ignored.
         if layers.isEmpty { self.checkConflicts(table, &diagnostics) }

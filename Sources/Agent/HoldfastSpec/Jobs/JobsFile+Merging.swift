@@ -6,19 +6,21 @@ extension JobsFile {
     ///
     /// Defaults and templates apply only within their own file.
     ///
-    /// - Parameter files: The name to use in diagnostics, and the contents, of each file.
+    /// - Parameters:
+    ///   - files: The name to use in diagnostics, and the contents, of each file.
+    ///   - isOneSet: Whether the command puts all files in one set, whatever they name.
     /// - Returns: The jobs of all files.
     /// - Throws: `InvalidConfigFileError` with the errors of all files. If each file is valid, it
     ///   has the conflicts between them instead.
-    package static func merging(_ files: [(name: String, bytes: [UInt8])])
+    package static func merging(_ files: [(name: String, bytes: [UInt8])], isOneSet: Bool = false)
         throws(InvalidConfigFileError) -> Self
     {
-        if files.count == 1 { return try Self.parse(bytes: files[0].bytes, file: files[0].name) }
-        var merged = Self(file: "\(files.count) files", jobs: [], warnings: [])
+        let name = files.count == 1 ? files[0].name : "\(files.count) files"
+        var merged = Self(file: name, jobs: [], warnings: [])
         var errors: [Diagnostic] = []
         for file in files {
             do {
-                let part = try Self.parse(bytes: file.bytes, file: file.name)
+                let part = try Self.parsePart(bytes: file.bytes, file: file.name)
                 merged.jobs += part.jobs
                 merged.warnings += part.warnings
                 merged.sets.merge(part.sets) { $1 }
@@ -27,7 +29,8 @@ extension JobsFile {
                 errors += error.errors
             }
         }
-        if errors.isEmpty { errors = merged.conflicts }
+        if errors.isEmpty, files.count > 1 { errors = merged.conflicts }
+        if errors.isEmpty { errors = merged.giveStepsTheirTimes(isOneSet: isOneSet) }
         guard let first = errors.first else { return merged }
         throw InvalidConfigFileError(file: first.file, errors: errors, exitStatus: .badData)
     }

@@ -275,7 +275,7 @@ struct JobsFileParser {
                 fieldPositions: job.fieldPositions,
                 hasDefaultTimeZone: job.schedule?.hasTimeZone == false,
                 sourceHazards: job.misreadValues.map { JobHazard($0, in: block.key) }
-                    + scheduleHazards))
+                    + scheduleHazards, after: job.schedule?.after))
     }
 }
 

@@ -80,6 +80,7 @@ extension JobSchedule {
             fields.append(("history_limit", .plain("\(self.historyLimit)")))
         }
         if let lateThreshold { fields.append(("late_after", duration(lateThreshold))) }
+        if self.allowsBackfill { fields.append(("backfill", .plain("true"))) }
         return .mapping(fields)
     }
 }

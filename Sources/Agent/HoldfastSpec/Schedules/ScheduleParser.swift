@@ -7,7 +7,7 @@ internal import HoldfastRecords
 struct ParsedSchedule: Sendable {
     var schedule: JobSchedule
     var position: SourcePosition
-    /// The position of the value of `cron`, `calendar` or `every`.
+    /// The position of the value of `cron`, `calendar`, `every` or `after`.
     var rulePosition: SourcePosition
     var warnings: [ScheduleWarning]
     /// The validation that must run once the job's key is known, or `nil` if all keys have the same
@@ -15,14 +15,20 @@ struct ParsedSchedule: Sendable {
     var validator: ScheduleValidator?
     /// Whether the schedule names a time zone or a UTC offset.
     var hasTimeZone: Bool
+    /// The job whose times the schedule has, once `JobsFile` has put them in place of a stand-in.
+    var after: Key?
 }
 
 /// Parses and validates the `schedule` field of a job.
 struct ScheduleParser {
     static let fields = [
-        "cron", "calendar", "every", "anchor", "timezone", "dst", "jitter", "between", "until",
+        "cron", "calendar", "every", "after", "anchor", "timezone", "dst", "jitter", "between",
+        "until",
         "missed", "overlap", "on_lost", "retries", "timeout", "history_limit", "late_after",
+        "backfill",
     ]
+    /// The fields that a schedule with `after` takes from the other job.
+    private static let timingFields = ["anchor", "timezone", "dst", "between", "until"]
     private static let rejectedFields: [String: YAMLFieldRejection] = [
         "tz": .synonymFor("timezone"), "within": .belongs(under: "missed"),
         "gap": .belongs(under: "dst"), "repeat": .belongs(under: "dst"),
@@ -44,9 +50,11 @@ struct ScheduleParser {
     private var hashedExpressions: [Located<String>] = []
     private var hasTimeZone = false
     private var validator: ScheduleValidator?
+    private var after: Key?
 
     private var rulePosition: SourcePosition {
-        (self.table["cron"] ?? self.table["calendar"] ?? self.table["every"])?.position
+        (self.table["cron"] ?? self.table["calendar"] ?? self.table["every"] ?? self.table["after"])?
+            .position
             ?? self.node.position
     }
 
@@ -77,7 +85,7 @@ struct ScheduleParser {
         return ParsedSchedule(
             schedule: schedule, position: node.position, rulePosition: parser.rulePosition,
             warnings: parser.warnings, validator: parser.validator,
-            hasTimeZone: parser.hasTimeZone)
+            hasTimeZone: parser.hasTimeZone, after: parser.after)
     }
 
     private init(_ node: YAMLNode, _ diagnostics: inout DiagnosticCollector) {
@@ -102,6 +110,8 @@ struct ScheduleParser {
         schedule.retries = self.parseRetryPolicy(&diagnostics)
         schedule.timeout = self.parseDuration("timeout", from: .seconds(1), &diagnostics)
         schedule.lateThreshold = self.parseDuration("late_after", from: .seconds(1), &diagnostics)
+        schedule.allowsBackfill =
+            self.table["backfill"].flatMap { diagnostics.parseBool($0, of: "backfill") } ?? false
         if let node = self.table["history_limit"] {
             let maximum = Int64(Limits.keptTickCount)
             schedule.historyLimit =
@@ -109,7 +119,7 @@ struct ScheduleParser {
                 .map { UInt32($0) } ?? schedule.historyLimit
         }
         self.checkPolicies(schedule, &diagnostics)
-        self.checkTicks(schedule, rules, &diagnostics)
+        if self.after == nil { self.checkTicks(schedule, rules, &diagnostics) }
         return schedule
     }
 
@@ -140,17 +150,18 @@ struct ScheduleParser {
     private mutating func parseRule(
         _ zone: TimeZoneRules?, _ diagnostics: inout DiagnosticCollector
     ) -> (JobSchedule.Rule, TimeZoneRules)? {
-        let given = ["cron", "calendar", "every"].filter { self.table[$0] != nil }
+        let given = ["cron", "calendar", "every", "after"].filter { self.table[$0] != nil }
         guard given.count == 1, let name = given.first, let node = self.table[name] else {
             diagnostics.report(
                 self.table[given.last ?? ""]?.position ?? self.node.position,
                 given.isEmpty
-                    ? "the schedule requires 'cron', 'calendar' or 'every'"
-                    : "a schedule can have only one of 'cron', 'calendar' and 'every', "
+                    ? "the schedule requires 'cron', 'calendar', 'every' or 'after'"
+                    : "a schedule can have only one of 'cron', 'calendar', 'every' and 'after', "
                         + "but this one has "
                         + given.map { "'\($0)'" }.joined(separator: " and "))
             return nil
         }
+        guard name != "after" else { return self.parseAfter(node, &diagnostics) }
         if name != "every", let anchor = self.table["anchor"] {
             diagnostics.report(anchor.position, "'anchor' requires 'every'")
         }
@@ -171,6 +182,28 @@ struct ScheduleParser {
             return (.every(period.value, anchor: anchor ?? WallTime(milliseconds: 0)), rules)
         default: return self.parseExpressions(node, name, rules, &diagnostics)
         }
+    }
+
+    /// Parses the value of `after`, and returns a rule that stands in for the times of that job.
+    private mutating func parseAfter(_ node: YAMLNode, _ diagnostics: inout DiagnosticCollector)
+        -> (JobSchedule.Rule, TimeZoneRules)?
+    {
+        guard let name = diagnostics.parseString(node, of: "after") else { return nil }
+        do throws(InvalidName) {
+            self.after = try Key(name.value)
+        } catch {
+            diagnostics.report(name.position, "invalid name \(quoted(name.value)): \(error.reason)")
+            return nil
+        }
+        for field in Self.timingFields {
+            guard let other = self.table[field] else { continue }
+            diagnostics.report(
+                other.position,
+                "a schedule with 'after' has the times of \(quoted(name.value)), so remove '\(field)'"
+            )
+        }
+        self.hasTimeZone = true
+        return (.cron(["@daily"]), .utc)
     }
 
     /// Parses the value of `cron` or `calendar`, which is an expression or a list of them.

@@ -41,13 +41,21 @@ extension YAMLNode {
     ///
     /// `%i` expands to the instance name, and `%%` to `%`.
     func instantiated(for instance: String) -> Self {
+        self.mappingValues { pair in
+            guard let codec = pair.field?.codec else { return pair.value }
+            guard !codec.expandsInstance else { return pair.value.replacingInstance(by: instance) }
+            guard let subfield = codec.instanceSubfield else { return pair.value }
+            return pair.value.mappingValues {
+                $0.name == subfield ? $0.value.replacingInstance(by: instance) : $0.value
+            }
+        }
+    }
+
+    private func mappingValues(_ transform: (Pair) -> Self) -> Self {
         guard case .mapping(let pairs) = self.content else { return self }
-        return Self(
-            .mapping(
-                pairs.map { pair in
-                    guard pair.field?.codec.expandsInstance ?? false else { return pair }
-                    return Pair(key: pair.key, value: pair.value.replacingInstance(by: instance))
-                }), at: self.position)
+        var result = self
+        result.content = .mapping(pairs.map { Pair(key: $0.key, value: transform($0)) })
+        return result
     }
 
     /// The position of the first value that has `%i`.

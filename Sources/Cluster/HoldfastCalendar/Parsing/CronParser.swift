@@ -51,6 +51,20 @@ package enum CronParser {
         return Self.assemble(fields, words: words)
     }
 
+    /// Returns an expression with numbers in place of each `H`, or `nil` if none has the same pattern.
+    package static func resolvingHashes(in text: String, key: Key) -> String? {
+        guard let original = try? Self.parse(text, key: key) else { return nil }
+        guard original.dependsOnKey else { return text }
+        guard let words = try? TextCursor.words(of: text) else { return nil }
+        let resolved = zip(words, Self.fieldOrder.suffix(words.count)).map { word, kind in
+            guard let field = try? CronFieldParser(kind: kind, word: word, key: key).parse(),
+                field.dependsOnKey
+            else { return word.text }
+            return kind.range.filter(field.numbers.contains).map { "\($0)" }.joined(separator: ",")
+        }.joined(separator: " ")
+        return (try? Self.parse(resolved, key: key))?.pattern == original.pattern ? resolved : nil
+    }
+
     private static func assemble(
         _ fields: [CronField], words: [ArraySlice<Unicode.Scalar>]
     ) -> ParsedCalendarPattern {

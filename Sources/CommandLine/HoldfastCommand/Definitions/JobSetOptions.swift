@@ -64,7 +64,7 @@ struct JobSetOptions: ParsableArguments {
     ///   `InvalidConfigFileError` with the errors of all files.
     func read() throws -> Declaration {
         let inputs = try JobsFileInputs(self.files)
-        let file = try inputs.parse()
+        let file = try inputs.parse(isOneSet: self.set != nil)
         var names: [String: String] = [:]
         for (name, _) in inputs.files {
             names[name] = self.set ?? file.sets[name] ?? inputs.pathSets[name]

@@ -45,7 +45,9 @@ struct JobsFileInputs {
     /// Parses the files.
     ///
     /// - Throws: `InvalidConfigFileError` with the errors of all files.
-    func parse() throws(InvalidConfigFileError) -> JobsFile { try JobsFile.merging(self.files) }
+    func parse(isOneSet: Bool) throws(InvalidConfigFileError) -> JobsFile {
+        try JobsFile.merging(self.files, isOneSet: isOneSet)
+    }
 
     /// Checks that the sets have valid names, and that every file has a set if `option` or another file needs one.
     func check(_ sets: [String: String], for option: String?) throws(CommandFailure) {
