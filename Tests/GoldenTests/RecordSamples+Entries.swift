@@ -66,6 +66,12 @@ extension RecordSamples {
         ].map { EncodedSample($0, $1, $1.bytes, RestoreHold.init(bytes:)) }
     }
 
+    func windows() -> [EncodedSample] {
+        let pause = SchedulePause(since: self.time(1), until: self.time(2), note: "upgrade")
+        return [("closed", WindowEntry()), ("open", WindowEntry(pause: pause, stops: true))]
+            .map { EncodedSample($0, $1, $1.bytes, WindowEntry.init(bytes:)) }
+    }
+
     func uncheckedPeers() -> [EncodedSample] {
         let peers = UncheckedPeers(limits: [self.host: 4], commitNumber: 9)
         return [EncodedSample("unchecked-peers", peers, peers.bytes, UncheckedPeers.init(bytes:))]
@@ -145,7 +151,12 @@ extension RecordSamples {
         let first = EncodedSample("revisions", history.bytes)
         (revision.prunedBy, revision.deletion) = (0, RollbackPoint(at: 15))
         history.save(revision, keeping: 0)
-        return [first, EncodedSample("deleted-revision", history.bytes)]
+        let deleted = EncodedSample("deleted-revision", history.bytes)
+        revision.savedState.pause = SchedulePause(since: self.time(3), until: nil, note: "audit")
+        revision.savedState.isStopped = true
+        revision.savedState.lastSuccessAt = self.time(4)
+        history.save(revision, keeping: 0)
+        return [first, deleted, EncodedSample("deleted-while-suspended", history.bytes)]
     }
 
     func ledgers() -> [EncodedSample] {
@@ -160,8 +171,12 @@ extension RecordSamples {
         var pruning = ledger
         pruning[1]?.prunes = true
         pruning[1]?.isReplacing = true
+        var retiming = ledger
+        retiming[1]?.endsSchedules = true
+        retiming[1]?.options.skipsTicks = true
         return [
             EncodedSample("deployments", ledger.bytes), EncodedSample("pruning", pruning.bytes),
+            EncodedSample("ending-schedules", retiming.bytes),
         ]
     }
 }

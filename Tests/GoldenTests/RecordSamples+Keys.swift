@@ -56,6 +56,10 @@ extension RecordSamples {
                 $0.noteSucceededWork()
                 #expect($0.usedState != nil && $0.succeededWork != nil)
             },
+            self.keyRecord("ticks-given-up") {
+                $0.mark = DeploymentMark(7, .delete)
+                $0.mark?.givenUp = TickSpan(first: self.time(1), last: self.time(2), count: 2)
+            },
             self.keyRecord("ended-with-details") {
                 var details = RunDetails(orphanCount: 2, message: "timed out", lastLine: "busy")
                 details.cpuMilliseconds = 1500
@@ -353,6 +357,10 @@ extension RecordSamples {
                 $0 = JobSpec(command: $0.command, schedule: rules[0].1)
                 $0.schedule?.acceptsSkips = true
                 $0.schedule?.acceptsMisses = true
+            },
+            self.job("backfill") {
+                $0 = JobSpec(command: $0.command, schedule: rules[0].1)
+                $0.schedule?.allowsBackfill = true
             },
             self.schedule("state-minimal") { _ in },
             self.schedule("state") {

@@ -52,7 +52,7 @@ struct SimulatorTests {
         case .drains: ([1, 3], [\.powerCuts, \.launches, \.taskRuns])
         case .pools: ([1], [\.hooksAndProbes, \.launches])
         case .sets: ([2], [\.deployments])
-        case .together: ([4], [\.deployments, \.ticks, \.windowCommands, \.taskRuns])
+        case .together: ([1, 3], [\.deployments, \.ticks, \.windowCommands, \.taskRuns])
         case .deployments: ([2], [\.deployments, \.agentCrashes])
         case .addresses: ([3], [\.linkFlaps, \.launches])
         case .durations: ([1], [\.reconfigurations, \.isolations, \.agentCrashes])

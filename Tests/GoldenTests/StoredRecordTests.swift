@@ -21,6 +21,7 @@ struct StoredRecordTests {
             ("schedule", record, try samples.schedules()), ("entry", nil, try samples.entries()),
             ("task", nil, try samples.tasks()), ("permit-log", nil, samples.permitLogs()),
             ("restore-hold", Int(EntryRecord().bytes[0]), samples.restoreHolds()),
+            ("window", nil, samples.windows()),
             ("proven-removal", store, samples.provenRemoval()),
             ("unchecked-peers", store, samples.uncheckedPeers()),
             ("past-runs", nil, try samples.runHistories()),

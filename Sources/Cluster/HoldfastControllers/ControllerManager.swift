@@ -50,16 +50,18 @@ package struct ControllerManager: Sendable {
             ControllerRunner(KeyDemandController()),
             ControllerRunner(TemplateKeyController(retention: settings.failedKeyRetention)),
             ControllerRunner(DepartureController()),
+            ControllerRunner(WindowController()),
         ]
     }
 
-    /// Creates a manager with only the controllers that finish drains, deployments, launches and departures.
+    /// Creates a manager with only the controllers that finish drains, deployments, windows, launches and departures.
     package init() {
         self.runners = [
             ControllerRunner(PoolController()), ControllerRunner(DeploymentStager()),
             ControllerRunner(DeploymentController()),
             ControllerRunner(AddressReservationController()),
             ControllerRunner(DepartureController()),
+            ControllerRunner(WindowController()),
         ]
     }
 

@@ -8,6 +8,8 @@ package enum ControllerOperation: Sendable {
     case deploy(DeploymentRequest)
     /// Abandons the deployment of the request with this nonce, unless it is being committed.
     case cancelDeployment(nonce: UInt64)
+    /// Opens or closes the maintenance window (C40).
+    case changeWindow(WindowChange)
     /// Saves the revision of a job that is about to be deleted.
     case saveRevision(Key, JobRevision)
     /// Stores an invitation under its ID, unless the same invitation is already stored.
@@ -36,7 +38,7 @@ package enum ControllerOperation: Sendable {
     /// The internal entry that the operation changes.
     var entry: EntryID? {
         switch self {
-        case .deploy, .cancelDeployment, .reserveAddresses, .locate, .depart: nil
+        case .deploy, .cancelDeployment, .changeWindow, .reserveAddresses, .locate, .depart: nil
         case .saveRevision(let key, _): RevisionHistory.entry(of: key)
         case .createInvitation(let id, _, _), .useInvitation(let id, _): EntryID(invitation: id)
         case .allocate(let name, _), .hostNumber(let name), .resumeSequence(let name, _):
@@ -57,6 +59,7 @@ package enum ControllerOperationResult: Equatable, Sendable {
     case departure(Departure.Outcome)
     /// `superseded` has the deployments that this request has ended, even if it was then refused.
     case deployment(DeploymentRequest.Result, superseded: [UInt64])
+    case windowClosed(WindowClosure)
     case numbers(ClosedRange<UInt64>)
     /// The definition was not saved, because too many jobs were deleted in the last minute.
     case rateLimited

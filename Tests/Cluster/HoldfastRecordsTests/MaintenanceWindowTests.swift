@@ -56,12 +56,39 @@ struct MaintenanceWindowTests {
         #expect(self.key.record?.pause(at: Self.now) == nil)
     }
 
+    @Test(
+        "A change of the window voids the reading of a job that is about to be created",
+        arguments: [true, false])
+    func reading(isChanged: Bool) throws {
+        func apply(_ change: KeyRecordChange, to record: KeyRecord) -> KeyRecord? {
+            guard
+                case .write(let next) = change.apply(
+                    to: record, counter: 1, isClosed: { _ in false })
+            else { return nil }
+            return next
+        }
+        let target = DeploymentTarget(JobSpec(command: ["web"]))
+        var record = try #require(
+            apply(.deploy(.init(1, .stage(target, .init())), at: Self.now), to: KeyRecord()))
+        var promotion = DeploymentStep.Promotion()
+        promotion.local.window = WindowReading(WindowEntry(stops: true), after: record.lastRequest)
+        if isChanged {
+            record = try #require(
+                apply(.window(.resume, request: Fixture.nonce(1), at: Self.now), to: record))
+        }
+        let step = KeyRecordChange.deploy(.init(1, .promote(promotion)), at: Self.now)
+        #expect(!step.isForwardable)
+        #expect(apply(step, to: record)?.isStoppedByWindow == (isChanged ? nil : true))
+    }
+
     @Test("Only a new schedule joins a window", arguments: [true, false])
     mutating func joining(isNew: Bool) {
         if isNew { self.key.record = nil }
         let spec = JobSpec(command: ["/bin/two"], schedule: JobSchedule(.cron(["@daily"])))
         let change = ScheduleChange.declare(spec, request: self.request(), at: Self.now)
-        #expect(self.key.apply(.joiningWindow(.schedule(change), Self.pause)) == nil)
+        #expect(
+            self.key.apply(.joiningWindow(.schedule(change), WindowEntry(pause: Self.pause))) == nil
+        )
         #expect(self.key.record?.pause(at: Self.now) == (isNew ? Self.pause : nil))
     }
 

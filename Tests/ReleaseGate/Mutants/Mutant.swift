@@ -688,6 +688,20 @@ package enum Mutant: UInt16, Hashable, Sendable, CaseIterable {
     case c17ChainStaysOnHost
     /// A tick follows the last success of its dependency, even if that belongs to another tick.
     case c17StepFollowsItsTick
+    /// A job starts further runs while a deployment waits to end its schedule.
+    case c47EndingScheduleWaits
+    /// A deployment ends a schedule whose tick waits, without being asked to.
+    case c47WaitingTickRefuses
+    /// A deployment does not list the ticks that it gives up.
+    case c47GivenUpTicksAreListed
+    /// A new schedule counts from its creation, and not from the start of its deployment.
+    case c47SchedulesCountFromStart
+    /// A new schedule ignores the ticks that a deleted one has decided during the deployment.
+    case c47SuccessorFollowsLastTick
+    /// A job that is created in a maintenance window starts.
+    case c40NewJobJoinsWindow
+    /// A job is created with a window that was read before its latest change.
+    case c40ReadingIsFenced
     /// A run with an operator's arguments has the rights of its job.
     case g24ArgumentsLimitRights
     /// New jobs start before the dropped ones are deleted.

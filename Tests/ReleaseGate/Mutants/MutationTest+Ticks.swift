@@ -24,6 +24,15 @@ extension MutationTest {
             Self.randomized(.ticks, .c17TickOutlastsDependency, violates: [.lateTickRuns]),
             Self.randomized(.ticks, .c17ChainStaysOnHost, violates: [.chainStaysOnHost]),
             Self.randomized(.together, .c17StepFollowsItsTick, violates: [.chainStaysOnHost]),
+            Self.randomized(
+                .together, .c47EndingScheduleWaits, violates: [.deploymentsEnd, .noTickIsLost]),
+            Self.randomized(.together, .c47WaitingTickRefuses, violates: [.noTickIsLost]),
+            Self.randomized(.together, .c47GivenUpTicksAreListed, violates: [.noTickIsLost]),
+            Self.randomized(.together, .c47SchedulesCountFromStart, violates: [.noTickIsLost]),
+            Self.randomized(.together, .c47SuccessorFollowsLastTick, violates: [.tickHasOneName]),
+            Self.randomized(.together, .c40NewJobJoinsWindow, violates: [.windowHolds]),
+            Self.randomized(
+                .together, .c40ReadingIsFenced, violates: [.windowHolds, .windowKeepsOwnState]),
             Self.randomized(.ticks, .g24ArgumentsLimitRights, violates: [.argumentsLimitRights]),
             Self.tickScenario(
                 .c7PauseHolds, "a job is paused at the moment of a tick",

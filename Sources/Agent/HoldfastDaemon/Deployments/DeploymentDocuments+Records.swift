@@ -62,6 +62,7 @@ extension KeyDocumentBuilder {
         else { return nil }
         let first = mark.reverted ?? mark.attempt
         var row = ApplyResult.JobResult(key: key.text, outcome: .init(first.change))
+        row.skippedTicks = mark.givenUp.map(ScheduleTickDocument.init(givenUp:))
         if first.phase.isApplied {
             row.runs = first.phase == .started ? nil : first.phase == .succeeded
             // A later crash says nothing about a deployment that has ended.

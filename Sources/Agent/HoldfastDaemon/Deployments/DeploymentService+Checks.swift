@@ -36,7 +36,8 @@ extension DeploymentService {
             let prunes =
                 plan?.prunes ?? deleted.contains { self.node.cache.keys[$0]?.record.canRun == true }
             if let failure = self.context.validationFailure(for: jobs, dropping: dropped)
-                ?? self.upgradeFailure(request, jobs)
+                ?? self.upgradeFailure(request, jobs, dropping: dropped)
+                ?? self.windowFailure(request, jobs)
                 ?? self.context.accountFailure(for: request.options.kind == .apply ? jobs : [])
                 ?? self.node.cache.admissionFailure(
                     for: request.options.kind == .apply ? jobs : [], areDeclared: true,
@@ -82,6 +83,20 @@ extension DeploymentService {
         }
     }
 
+    /// Returns an error if the request creates a job that could not join the open maintenance window (C40).
+    private func windowFailure(_ request: DeploymentRequest, _ jobs: [(Key, JobSpec)])
+        -> APIFailure?
+    {
+        let cache = self.node.cache
+        let first = jobs.first { key, spec in
+            let record = cache.keys[key]?.record ?? KeyRecord()
+            return record.job?.spec != spec && record.needsWindow(becoming: spec)
+        }
+        return first.flatMap {
+            self.context.incompleteWindowFailure(Self.summary(ofRefused: request), for: $0.0)
+        }
+    }
+
     /// Returns an error if a job needs a `type`, which a rollback cannot add.
     private func kindFailure(
         _ request: DeploymentRequest, _ jobs: [(Key, JobSpec)], dropping dropped: Set<Key>
@@ -92,7 +107,9 @@ extension DeploymentService {
     }
 
     /// Returns an error if a host with an earlier release could perform the deployment wrongly.
-    private func upgradeFailure(_ request: DeploymentRequest, _ jobs: [(Key, JobSpec)])
+    private func upgradeFailure(
+        _ request: DeploymentRequest, _ jobs: [(Key, JobSpec)], dropping dropped: Set<Key>
+    )
         -> APIFailure?
     {
         let cache = self.node.cache
@@ -104,6 +121,14 @@ extension DeploymentService {
                 next: "upgrade or remove that host; nothing was changed", exit: .badData)
         }
         guard cache.host(earlierThan: Version.text) != nil else { return nil }
+        let changes = jobs.map { ($0, JobSpec?.some($1)) } + dropped.sorted().map { ($0, nil) }
+        for (key, spec) in changes
+        where cache.keys[key]?.record.job?.spec.endsSchedule(becoming: spec) == true {
+            return self.context.upgradeFailure(
+                Self.summary(ofRefused: request),
+                feature: "deleting or retiming the schedule of '\(key)' without losing a tick",
+                until: "keep that job and its times until then")
+        }
         for (key, spec) in jobs {
             guard let record = cache.keys[key]?.record else { continue }
             let summary = "cannot apply job '\(key)'"

@@ -93,7 +93,11 @@ extension DeploymentService {
                 key: leftover.key.text,
                 outcome: leftover.reasonToKeep == nil ? .deleted : .unchanged)
             job.revision = plan.records[leftover.key]?.job?.revision?.number
-            job.warning = leftover.reasonToKeep.map { "is not pruned: \($0)" }
+            job.warning =
+                leftover.reasonToKeep.map { "is not pruned: \($0)" }
+                ?? plan.records[leftover.key].flatMap {
+                    self.warning(aboutTicksOf: leftover.key, $0, becoming: nil)
+                }
             return job
         }
         return batch.jobs.compactMap {
@@ -118,6 +122,9 @@ extension DeploymentService {
                 "deployment \(mark.number) will change it, unless 'apply' supersedes that; see 'holdfast show \(shell: key)'"
             )
             if change == .keep { job.outcome = .changed }
+        }
+        if change.isRelease {
+            job.warning = self.warning(aboutTicksOf: key, record, becoming: request.target.spec)
         }
         guard change != .keep, let spec = request.target.spec else {
             return job.outcome == .unchanged && job.previousSet == nil ? nil : job
@@ -149,10 +156,10 @@ extension DeploymentService {
         {
             job.notes.append("the 'reload' command works after the job's next start")
         }
-        if !spec.placement.isUnrestricted {
-            job.warning = self.node.cache.placementObstacle(to: spec).map {
-                "could not start, because \($0)"
-            }
+        if !spec.placement.isUnrestricted,
+            let obstacle = self.node.cache.placementObstacle(to: spec)
+        {
+            job.warning = "could not start, because \(obstacle)"
         }
         return job
     }

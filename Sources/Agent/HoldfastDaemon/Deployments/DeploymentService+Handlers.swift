@@ -254,6 +254,7 @@ extension DeploymentService {
         var options = Deployment.Options(kind)
         options.role = role
         options.revertsOnFailure = body?.autoRevert == true
+        options.skipsTicks = body?.skipTicks == true
         guard kind == .apply || !options.revertsOnFailure else {
             throw .invalidBody("options.auto_revert", "only PUT /v1/jobs accepts it")
         }

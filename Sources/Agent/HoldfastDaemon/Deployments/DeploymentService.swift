@@ -79,6 +79,7 @@ final class DeploymentService {
                 row.revision = effect.change == .keep && effect.revision > 0 ? effect.revision : nil
                 row.previousSet = effect.previousSet
                 row.error = effect.reasonToKeep
+                row.skippedTicks = effect.givenUp.map(ScheduleTickDocument.init(givenUp:))
                 row.restoredRevision = request.jobs.dropFirst(index).first?.restoredRevision
                 row.typicalDurationSeconds =
                     self.node.cache.keys[effect.key]?.record.schedule?.typicalRunDuration?.inSeconds
@@ -142,6 +143,8 @@ final class DeploymentService {
                 next: refusal.next, exit: request.options.kind == .undo ? .negative : .badData)
             failure.document.options = refusal.options.isEmpty ? nil : refusal.options
             return failure
+        case .waitingTicks(let key, let record, let ticks):
+            return self.failure(summary, waiting: ticks, of: key, record)
         case .duplicate(let key):
             return conflict("an earlier batch has named '\(key)'", "name each job once", .badData)
         case .inProgress(let key, let row):

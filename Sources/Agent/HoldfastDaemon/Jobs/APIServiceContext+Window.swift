@@ -5,7 +5,7 @@ import HoldfastNode
 import HoldfastRecords
 import HoldfastServer
 
-/// The requests that commands with a pattern make for each job (C40).
+/// The requests that change one job's copy of the maintenance window (C40).
 extension APIServiceContext {
     /// Requests the pause of a schedule or a queue, as its parameters ask.
     func request<Response>(
@@ -19,6 +19,42 @@ extension APIServiceContext {
                 own, of: key, skipsIf: { $0.ownPause?.outlasts(pause) == true }, completion)
         } else {
             self.node.request(.change(key, own), completion)
+        }
+    }
+
+    /// Creates a queue for its first task, with a copy of the maintenance window.
+    ///
+    /// A command that changes the window meanwhile may not list the queue, so the window is read again.
+    func create(queue: Key, _ spec: JobSpec, _ completion: @escaping (NodeResponse) -> Void) {
+        self.readWindow(onFailure: completion) { window in
+            self.node.request(.change(queue, .run(spec))) { response in
+                guard case .changed = response else { return completion(response) }
+                self.confirm(window, of: queue) { completion($0 ?? response) }
+            }
+        }
+    }
+
+    private func confirm(
+        _ copied: WindowEntry, of queue: Key,
+        _ completion: @escaping (_ failure: NodeResponse?) -> Void
+    ) {
+        self.readWindow(onFailure: completion) { window in
+            guard window != copied else { return completion(nil) }
+            let pause = window.pause.map(WindowChange.pause) ?? .resume
+            self.node.request(.change(queue, .window(pause))) { _ in
+                self.node.request(.change(queue, .window(window.stops ? .stop : .start))) { _ in
+                    self.confirm(window, of: queue, completion)
+                }
+            }
+        }
+    }
+
+    private func readWindow(
+        onFailure: @escaping (NodeResponse) -> Void, _ body: @escaping (WindowEntry) -> Void
+    ) {
+        self.node.request(.readEntry(WindowEntry.id, within: nil)) { response in
+            guard case .entry(let record, _) = response else { return onFailure(response) }
+            body(WindowEntry(in: record))
         }
     }
 
@@ -36,24 +72,5 @@ extension APIServiceContext {
             guard !isDone(record) else { return completion(.refused(.already, record)) }
             self.node.request(.change(key, change), completion)
         }
-    }
-}
-
-extension ClusterCache {
-    /// Describes the maintenance window that is open at `time`, if there is one.
-    func maintenanceWindow(at time: WallTime) -> StatusDocument.Window? {
-        var window = StatusDocument.Window()
-        var longest = SchedulePause?.none
-        for (_, cached) in self.keys where cached.record.window != nil {
-            if cached.record.isStoppedByWindow { window.stopped += 1 }
-            guard let pause = cached.record.window?.pause, pause.lasts(beyond: time) else {
-                continue
-            }
-            window.paused += 1
-            if longest.map(pause.outlasts) ?? true { longest = pause }
-        }
-        window.until = longest?.until.map(Timestamp.format)
-        window.note = longest.flatMap { $0.note.isEmpty ? nil : $0.note }
-        return window.paused + window.stopped > 0 ? window : nil
     }
 }

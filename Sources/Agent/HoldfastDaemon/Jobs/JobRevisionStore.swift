@@ -66,6 +66,8 @@ struct JobRevisionStore {
             guard var revision = JobRevision(of: record, tasks: cache.tasks[key], at: now) else {
                 return
             }
+            // The caller's record may lack a pause that another host has just stored.
+            revision.savedState = SavedJobState(of: cache.keys[key]?.record ?? record, at: now)
             revision.deletion = RollbackPoint(
                 at: 2 * max(cache.deployments.counter, record.fence) + 1)
             if !record.isSound(tasks: cache.tasks[key], at: now) {
@@ -75,7 +77,8 @@ struct JobRevisionStore {
         }
         guard !self.node.isCacheComplete else { return save() }
         self.node.request(.readEntry(DeploymentLedger.entry, within: nil)) {
-            if case .entry = $0 { save() } else { completion(nil) }
+            guard case .entry = $0 else { return completion(nil) }
+            self.node.request(.read(key)) { $0.isChosen ? save() : completion(nil) }
         }
     }
 

@@ -426,7 +426,9 @@ struct KeyDocumentBuilder {
         switch cause {
         case .held where record.idleReason == .held: return (.failed, JobIdleReason.heldText)
         case .restartLimit:
-            return (.failed, self.prefixingFailure(key, record, KeyDocument.restartLimitReason))
+            let reason =
+                record.hasFailedAsLoop ? KeyDocument.loopReason : KeyDocument.restartLimitReason
+            return (.failed, self.prefixingFailure(key, record, reason))
         case .backoff:
             return (.backoff, self.prefixingFailure(key, record, KeyDocument.backoffReason))
         case .dependency:

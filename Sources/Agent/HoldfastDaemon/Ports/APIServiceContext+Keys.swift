@@ -142,7 +142,7 @@ extension APIFailure {
         let why =
             switch record.idleReason {
             case _ where record.job?.isStoppedByUser == true: "it is stopped"
-            case .gaveUp: "it has reached its restart limit"
+            case .gaveUp: "it has failed, and is no longer restarted"
             case .held: "it is held, because it may have run before the recovery"
             case .finished, .none: "it has ended"
             }

@@ -332,10 +332,12 @@ final class QueueService {
         let spec = Self.newQueue(role: role)
         if let failure = self.context.validationFailure(for: [(queue, spec)])
             ?? self.node.cache.admissionFailure(for: [(queue, spec)])
+            ?? self.context.incompleteWindowFailure(
+                "cannot create the queue '\(queue)'", for: queue)
         {
             return onFailure(failure)
         }
-        self.node.request(.change(queue, .run(spec))) { response in
+        self.context.create(queue: queue, spec) { response in
             auditor.record("create queue", of: queue, response)
             switch response {
             case .changed: body(spec, true)

@@ -19,6 +19,7 @@ extension ScheduleService {
         router.handle(.explainTick) { self.explainTick($0[.key], at: $0[.tickTime], $0.reply) }
         router.handle(.tickHistory) { self.history($0[.key], $0.reply) }
         self.registerManualRuns(with: router, policy: policy)
+        self.registerWindow(with: router)
         router.handle(.pauseSchedule) { request in
             let key = request[.key]
             let now = self.node.cache.clusterTime(at: NodeDriver.now())
@@ -64,7 +65,9 @@ extension ScheduleService {
 
 extension APIRequest {
     /// Returns the pause of a schedule or a queue that the parameters describe.
-    func pause(of key: Key, at now: WallTime) throws(APIFailure) -> SchedulePause {
+    func pause(of key: some CustomStringConvertible, at now: WallTime) throws(APIFailure)
+        -> SchedulePause
+    {
         let note = self[.note] ?? ""
         guard note.utf8.count <= Limits.noteBytes else {
             throw APIFailure.badRequest(

@@ -103,7 +103,7 @@ extension ScheduleTickDocumentBuilder {
                 exit: .negative)
         }
         let run = try self.request(at: time, arguments: arguments, as: role)
-        guard run.isBackfill, self.record.holder == nil, !self.record.canStart(at: self.now),
+        guard run.isBackfill, self.record.holder == nil, self.record.isPaused(at: self.now),
             self.state.run?.lastResult != nil
         else { return run }
         throw APIFailure(

@@ -203,6 +203,8 @@ final class ScheduleService {
                     next: "see 'holdfast queue --help', or use the endpoints under /v1/queues",
                     exit: .badData)
                 completion(.failure(failure))
+            case .refused(.deploying, let record):
+                completion(.failure(.deploying("cannot \(verb) '\(key)'", key, record?.fence ?? 0)))
             case .refused(let refusal, _):
                 completion(.failure(self.failure(verb, key, refusal, response)))
             case .unknown, .noQuorum, .chosen, .entry, .keys, .synced, .membership, .backup,

@@ -30,6 +30,7 @@ struct ScheduleTickDocumentBuilder {
         {
             self.obstacle = cache.noHostReason(spec.placement)
         }
+        if record.isScheduleEnding { self.obstacle = Self.waitText(for: record) }
         self.dependencies = (record.job?.spec.dependencies ?? []).compactMap {
             [time = self.now] key in
             guard let record = cache.keys[key]?.record, record.isScheduled else { return nil }
@@ -47,6 +48,10 @@ struct ScheduleTickDocumentBuilder {
         self.schedule = record.job?.spec.schedule
         self.calendar = calendar
         self.now = now
+    }
+
+    private static func waitText(for record: KeyRecord) -> String {
+        "waiting for deployment \(record.fence), which ends this schedule"
     }
 
     private var zone: TimeZoneRules { self.calendar?.schedule.zone ?? .utc }
@@ -137,6 +142,7 @@ struct ScheduleTickDocumentBuilder {
         if self.state.decidedThrough.milliseconds > self.now.milliseconds + 60_000 {
             return KeyRecord.blockedText(max(self.state.decidedThrough, self.state.since))
         }
+        if self.record.isScheduleEnding { return Self.waitText(for: self.record) }
         if !self.state.queue.isEmpty { return "\(self.state.queue.count) queued" }
         return self.calendar == nil
             ? "this host cannot compute the schedule; see 'holdfast status'" : nil
@@ -418,7 +424,7 @@ struct ScheduleTickDocumentBuilder {
     }
 
     private var pendingReason: String {
-        self.record.canStart(at: self.now)
+        self.record.canStart(at: self.now) || self.record.isScheduleEnding
             ? self.obstacle.map { "due: \($0)" }
                 ?? "waiting for a host or for the next attempt"
             : "waiting for the pause to end"

@@ -125,6 +125,8 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var until: String?
         /// The reason for the pause.
         package var note: String?
+        /// Set if the window holds some jobs but would not hold a new one, as after an interrupted close.
+        package var incomplete: Bool?
 
         package init() {}
 
@@ -134,8 +136,13 @@ package struct StatusDocument: Codable, Hashable, Sendable {
                 "\(self.paused) paused until \(self.until ?? "\"holdfast resume '*'\"")"
                 + (self.note.map { " (\($0))" } ?? "")
             let stop = "\(self.stopped) stopped until \"holdfast start '*'\""
-            return ((self.paused > 0 ? [pause] : []) + (self.stopped > 0 ? [stop] : []))
-                .joined(separator: "; ")
+            let parts = [
+                self.paused > 0 || self.stopped == 0 ? pause : nil, self.stopped > 0 ? stop : nil,
+                self.incomplete.map { _ in
+                    "incomplete, so new jobs are refused until it is closed, or opened again with all hosts upgraded"
+                },
+            ]
+            return parts.compactMap(\.self).joined(separator: "; ")
         }
     }
 

@@ -3,7 +3,7 @@ extension AnyEndpoint {
     static let schedules: [AnyEndpoint] = [
         listTimers, auditSchedules, nextTicks, explainTick, tickHistory, runWithArguments, runNow,
         pauseSchedule,
-        resumeSchedule, acknowledgeTick,
+        resumeSchedule, acknowledgeTick, openWindow, closeWindow,
     ]
 
     package static let listTimers = Endpoint(
@@ -55,6 +55,17 @@ extension AnyEndpoint {
         .post, "/v1/keys/{key}/acknowledge", permission: .write,
         summary: "Acknowledge a tick that was lost with its host.", parameters: [.key, .again],
         response: .json(ScheduledJobDocument.self))
+
+    package static let openWindow = Endpoint(
+        .post, "/v1/window", permission: .write,
+        summary: "Open the maintenance window for the jobs that are created from now on.",
+        parameters: [.stopsJobs, .pauseDuration, .note],
+        response: .json(OpenedWindowDocument.self), clientTimeout: .seconds(120))
+
+    package static let closeWindow = Endpoint(
+        .delete, "/v1/window", permission: .write,
+        summary: "Close the maintenance window, and free all jobs that it holds.",
+        response: .json(ClosedWindowDocument.self), clientTimeout: .seconds(300))
 }
 
 extension AnyParameter {
@@ -78,7 +89,8 @@ extension AnyParameter {
     package static let note = text("note", "The reason, shown to other users.")
     package static let inWindow = flag(
         "window",
-        "Open or close a maintenance window, and leave the job's own pause and stop alone.")
+        "Change the job's part in the maintenance window, and leave its own pause and stop alone.")
+    package static let stopsJobs = flag("stop", "Stop the jobs instead of pausing them.")
     package static let keepsLongerPause = flag("keep_longer", "Do not shorten an earlier pause.")
     package static let again = flag("again", "Run the tick again.")
 }

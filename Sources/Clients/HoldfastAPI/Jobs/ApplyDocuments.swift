@@ -215,6 +215,8 @@ public struct ApplyResult: Codable, Sendable {
         public var status: KeyDocument?
         /// The median duration of the recorded runs of a scheduled job, in the response to a request.
         public var typicalDurationSeconds: Double?
+        /// The ticks that do not run under this name, because the change has ended the job's schedule.
+        public var skippedTicks: ScheduleTickDocument?
 
         /// Whether the job is created or gets another definition.
         public var isModified: Bool { self.outcome == .created || self.outcome == .changed }
@@ -229,6 +231,7 @@ public struct ApplyResult: Codable, Sendable {
             case restoredRevision = "restored_revision"
             case previousSet = "previous_set"
             case failedRun = "failed_run"
+            case skippedTicks = "skipped_ticks"
             case typicalDurationSeconds = "typical_duration_seconds"
         }
     }

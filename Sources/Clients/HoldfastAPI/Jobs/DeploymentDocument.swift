@@ -14,6 +14,10 @@ public struct DeploymentOptions: Codable, Hashable, Sendable {
     ///
     /// The default is 5.
     public var minHealthySeconds: Double?
+    /// Whether the deployment may delete or retime a schedule while one of its ticks waits.
+    ///
+    /// Such a tick never runs. By default, the request is refused.
+    public var skipTicks: Bool?
 
     /// Creates the settings.
     ///
@@ -30,6 +34,7 @@ public struct DeploymentOptions: Codable, Hashable, Sendable {
         case autoRevert = "auto_revert"
         case timeoutSeconds = "timeout_seconds"
         case minHealthySeconds = "min_healthy_seconds"
+        case skipTicks = "skip_ticks"
     }
 }
 

@@ -3,6 +3,8 @@ extension KeyDocument {
     package static let backoffReason = "waiting to restart"
     /// The end of `reason` for a job that has reached its restart limit.
     package static let restartLimitReason = "restart limit reached; use 'holdfast start' to retry"
+    /// The end of `reason` for a job that keeps ending at once with success.
+    package static let loopReason = "not restarted in a loop; use 'holdfast start' to retry"
 
     /// The condition that a job waits for after a failed run, without a description of that failure.
     ///
@@ -10,6 +12,7 @@ extension KeyDocument {
     /// only once.
     package var reasonAfterFailure: String? {
         guard self.last?.failed == true else { return nil }
+        if self.reason?.hasSuffix(Self.loopReason) == true { return Self.loopReason }
         return [.backoff: Self.backoffReason, .restartLimit: Self.restartLimitReason][
             self.waitCause]
     }

@@ -1,3 +1,4 @@
+import HoldfastCalendar
 package import HoldfastCore
 package import HoldfastNode
 package import HoldfastPaxos
@@ -26,6 +27,8 @@ package struct ClusterCache: Sendable {
         didSet { self.hosts = self.members.filter { !$0.isLeaving }.map(\.host) }
     }
     package private(set) var calendars = SortedMap<Key, TickCalendar>()
+    /// The rules of each time zone that a calendar has had.
+    private var zones: [String: TimeZoneRules] = ["UTC": .utc]
     /// The keys of the jobs that receive a host number from a sequence.
     package private(set) var numberedKeys: Set<Key> = []
     /// The keys whose present or staged definition has a number or a runtime directory.
@@ -254,6 +257,13 @@ package struct ClusterCache: Sendable {
 
     package mutating func setCalendar(_ key: Key, _ calendar: TickCalendar?) {
         self.calendars[key] = calendar
+        if let calendar { self.zones[calendar.definition.zone] = calendar.schedule.zone }
+    }
+
+    /// Returns the calendar that a job has under `schedule`, or `nil` if no cached job has had its time zone.
+    package func calendar(of key: Key, with schedule: JobSchedule) -> TickCalendar? {
+        if let cached = self.calendars[key], cached.definition == schedule { return cached }
+        return self.zones[schedule.zone].flatMap { try? TickCalendar(schedule, key: key, zone: $0) }
     }
 
     /// Returns whether a chosen record proves that a session is closed (C1).

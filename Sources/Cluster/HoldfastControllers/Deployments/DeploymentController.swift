@@ -9,6 +9,8 @@ struct DeploymentController: Controller {
     enum Tag {
         case ledger
         case job(deployment: UInt64, Key, isRead: Bool)
+        /// A read of the maintenance window, with the `lastRequest` that some jobs had before it.
+        case window(deployment: UInt64, Deployment.State?, Key, [Key: Nonce?])
     }
 
     /// The work on one deployment.
@@ -18,6 +20,7 @@ struct DeploymentController: Controller {
         var rows: (scanned: Deployment?, next: Deployment?)
         /// The requests of the last scan that have not been sent, last first.
         var queue: [(key: Key, request: NodeRequest)] = []
+        var windowReaders: [Key: Nonce?] = [:]
         var window = RequestWindow()
         var busyKeys: Set<Key> = []
         /// The first time that was seen after the last scan, so that a slow scan does not use up its own pause.
@@ -70,6 +73,17 @@ struct DeploymentController: Controller {
             self.runs[number]?.window.release(after: response)
             self.runs[number]?.responseCount += 1
             if isRead, !response.isTimeout { self.runs[number]?.memory.readHistories.insert(key) }
+        case .window(let number, let state, let key, let readers):
+            guard var run = self.runs.removeValue(forKey: number) else { break }
+            defer { self.runs[number] = run }
+            guard run.busyKeys.remove(key) != nil else { break }
+            run.window.release(after: response)
+            guard case .entry(let record, _) = response, state == run.rows.scanned?.state else {
+                break
+            }
+            let entry = WindowEntry(in: record)
+            run.memory.windows.merge(readers.mapValues { WindowReading(entry, after: $0) }) { $1 }
+            run.responseCount += readers.count
         }
         return true
     }
@@ -99,6 +113,15 @@ struct DeploymentController: Controller {
                 guard run.busyKeys.contains(key) || run.window.reserve() else { break }
                 run.queue.removeLast()
                 guard run.busyKeys.insert(key).inserted else { continue }
+                if case .readEntry(WindowEntry.id, _) = request {
+                    requests.append(
+                        .node(
+                            request,
+                            .window(
+                                deployment: number, run.rows.scanned?.state, key, run.windowReaders)
+                        ))
+                    continue
+                }
                 let isRead = if case .readEntry = request { true } else { false }
                 requests.append(.node(request, .job(deployment: number, key, isRead: isRead)))
             }
@@ -138,6 +161,7 @@ struct DeploymentController: Controller {
         var scan = DeploymentScan(number, run.memory, cache, at: now)
         scan.run()
         (run.memory, run.rows, run.queue) = (scan.memory, (row, scan.row), scan.requests.reversed())
+        run.windowReaders = scan.windowReaders
         (run.scannedAt, run.cost, run.responseCount) = (nil, scan.cost, 0)
     }
 

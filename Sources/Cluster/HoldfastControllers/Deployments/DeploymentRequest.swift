@@ -37,6 +37,8 @@ package struct DeploymentRequest: Sendable {
         package var revision: UInt64 = 0
         package var previousSet: String?
         package var reasonToKeep: String?
+        /// The waiting ticks that the change gives up (C47).
+        package var givenUp: TickSpan?
     }
 
     /// The reason why a deployment was not committed, and will change no job.
@@ -47,6 +49,8 @@ package struct DeploymentRequest: Sendable {
         case unknownKey(Key)
         /// The request would break a rule of sets, or revive a job beside its successor.
         case plan(JobSetPlan.Refusal)
+        /// The request would give up these ticks of a job, and does not say that it may (C47).
+        case waitingTicks(Key, KeyRecord, TickSpan)
         /// An earlier batch has named the job.
         case duplicate(Key)
         /// The job belongs to an open deployment that this one must not supersede.

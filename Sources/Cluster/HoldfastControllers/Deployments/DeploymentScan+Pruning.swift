@@ -125,7 +125,10 @@ extension DeploymentScan {
         let saved = Set(jobs.lazy.filter { $0.change == .delete }.prefix(limit).map(\.key))
         for job in due
         where self.saveRevision(of: job, savesOnlyRevision: saved.contains(job.key)) != nil {
-            self.send(.promote(DeploymentStep.Promotion()), to: job)
+            guard let facts = self.facts(for: job, row) else { continue }
+            var promotion = DeploymentStep.Promotion()
+            promotion.local = facts
+            self.send(.promote(promotion), to: job)
         }
     }
 

@@ -228,8 +228,11 @@ extension DeploymentScan {
     }
 
     private mutating func promote(_ job: Job, _ row: Deployment, repeatsFailure: Bool = false) {
-        guard let floor = self.saveRevision(of: job) else { return }
+        guard let floor = self.saveRevision(of: job), let facts = self.facts(for: job, row) else {
+            return
+        }
         var promotion = DeploymentStep.Promotion()
+        promotion.local = facts
         promotion.revisionFloor = floor
         promotion.repeatsFailure = repeatsFailure
         guard let spec = job.mark.target?.spec ?? job.record.job?.spec else {

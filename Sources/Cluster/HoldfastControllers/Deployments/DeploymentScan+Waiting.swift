@@ -162,11 +162,11 @@ extension DeploymentScan {
         for job in dependents { self.judge(job, .blocked, "\(key) \(problem)") }
     }
 
-    /// Returns whether the job's change must wait, because it would interrupt a migration or delete a running tick (C35).
+    /// Returns whether the job's change must wait, because it would interrupt a migration or a tick (C35, C47).
     mutating func awaitsMigration(_ job: Job, _ row: Deployment) -> Bool {
         guard job.record.holder != nil, job.record.isInterruptedByMark else { return false }
         let isMigration =
-            job.record.isDelayedByMigration || (job.change == .delete && job.record.runsTick)
+            job.record.isDelayedByMigration || job.record.isDelayedByTick
         guard let key = isMigration ? job.key : self.migration(needing: job.key) else {
             return false
         }
@@ -177,8 +177,11 @@ extension DeploymentScan {
                 job, .blocked, "\(subject) is still running, and only 'holdfast stop' interrupts it"
             )
         } else {
+            // A stop by name would also discard the ticks that wait.
+            let options = job.record.isDelayedByTick ? ["--keep-schedule"] : []
             self.wait(
-                "the present run of \(key) to end ('holdfast stop \(shell: key)' interrupts it)")
+                "the present run of \(key) to end ('holdfast stop \(shell: [key.text] + options)' interrupts it)"
+            )
         }
         return true
     }

@@ -13,6 +13,8 @@ struct DeploymentScan {
         var standstill: (row: Deployment, count: Int, since: ClockReading)?
         /// The jobs whose saved revisions a quorum has returned.
         var readHistories: Set<Key> = []
+        /// The maintenance window, as a quorum has returned it for each job that may have to join it.
+        var windows: [Key: WindowReading] = [:]
         /// The instance of each pool whose change was requested last, and may be in flight.
         var turns: [Key: Key] = [:]
     }
@@ -66,6 +68,10 @@ struct DeploymentScan {
     /// A marked job that a user has deleted.
     var removed: Key?
     var migrationsByDependency: [Key: Key]?
+    /// The time after which the ticks of the deployment's new schedules count, once it is needed (C47).
+    var cutOver: WallTime?
+    /// The `lastRequest` of each job that waits for a read of the maintenance window.
+    var windowReaders: [Key: Nonce?] = [:]
     let candidates: [PlacementOrder.Candidate]
 
     var time: WallTime { self.cache.clusterTime(at: self.now) }
@@ -185,6 +191,8 @@ struct DeploymentScan {
     // MARK: Reverting (C37)
 
     private mutating func stageRevert(of jobs: [Job], _ row: Deployment) {
+        // Nobody has voided the readings of the jobs that had their targets.
+        self.memory.windows = [:]
         let unstaged = jobs.filter { !$0.mark.isRevert }
         // The cache may lack a revision that another controller has saved.
         let unread = unstaged.filter {
@@ -228,6 +236,7 @@ struct DeploymentScan {
             point.base = (self.pool(of: job).point ?? job.record.rollbackPoint ?? point).base
             if isDeletion {
                 current.deletion = point
+                current.savedState = SavedJobState(of: job.record, at: self.time)
                 current.info.set = job.mark.target?.set ?? current.info.set
             }
             // A higher number shows that this cache is stale.
@@ -236,7 +245,7 @@ struct DeploymentScan {
             // mutant c25RevisionIsSaved: true
             let isSaved =
                 saved?.info == current.info && saved?.isComplete == current.isComplete
-                && saved?.deletion == current.deletion
+                && saved?.deletion == current.deletion && saved?.savedState == current.savedState
             if isSaved, isDeletion == (stored?.bindings.timeToLive != nil) { return floor }
             history.save(current, keeping: point.base)
         } else if stored?.hasValue != true || stored?.bindings.timeToLive == nil || isDeletion {

@@ -57,6 +57,7 @@ struct DeploymentSubmission: Sendable {
     /// The pools that keep an instance.
     private let pools: Set<Key>
     private var prunes = false
+    private var endingSchedules = EndingSchedules()
 
     init(_ request: DeploymentRequest) {
         self.request = request
@@ -140,6 +141,7 @@ struct DeploymentSubmission: Sendable {
             row.markCount = row.markCount + self.markCount
             row.subject = row.subject ?? self.subject
             row.prunes = row.prunes || self.prunes
+            row.endsSchedules = row.endsSchedules || !self.endingSchedules.isEmpty
             guard self.request.isLast else { return }
             row.isCommitted = true
             row.isLaunched = row.markCount == 0
@@ -351,6 +353,17 @@ struct DeploymentSubmission: Sendable {
                 self.refuse(.locked(self.locks))
                 return []
             }
+            // C47: a marked schedule starts nothing, so the answer after the marking is final.
+            for (index, record, ticks) in self.endingSchedules.ticksGivenUp(
+                by: row, cache, at: cache.clusterTime(at: now))
+            {
+                if self.phase == .marking { self.effects[index].givenUp = ticks }
+                // mutant c47WaitingTickRefuses: true
+                guard row.options.skipsTicks else {
+                    self.refuse(.waitingTicks(self.request.jobs[index].key, record, ticks))
+                    return []
+                }
+            }
             let isDue = { [self] (index: Int) in
                 self.prunes
                     || self.request.jobs[index].key.template.map(self.changedPools.contains) == true
@@ -419,6 +432,7 @@ struct DeploymentSubmission: Sendable {
             key: job.key, change: change ?? job.target.change(of: record.job),
             revision: record.revisionNumber, previousSet: job.target.previousSet(of: record.job),
             reasonToKeep: job.reasonToKeep)
+        self.endingSchedules.update(job, at: index, record)
         if job.target.action == .delete, record.couldHaveSuccessor(job.key, keeping: self.pools) {
             self.prunes = true
         }

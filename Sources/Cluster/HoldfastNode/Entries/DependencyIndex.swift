@@ -13,40 +13,13 @@ struct DependencyIndex: Sendable {
     var services = ServiceCensus()
     /// The jobs that have a floating address.
     private(set) var addressJobs: Set<Key> = []
-    /// The number of jobs that have each pause of a maintenance window (C40).
-    private var windowPauses: [WindowPause: Int] = [:]
     /// The entries that have a binding, and are deleted when that binding ends (C5).
     private(set) var boundEntries = SortedKeySet<EntryID>()
     private(set) var entriesByHost: [HostName: SortedKeySet<EntryID>] = [:]
     private(set) var entriesByKey: [Key: SortedKeySet<EntryID>] = [:]
     private(set) var entriesByProcess: [ProcessIdentity: SortedKeySet<EntryID>] = [:]
 
-    /// The part of a pause that many jobs share, although each was paused by its own request.
-    private struct WindowPause: Hashable {
-        var untilSeconds: Int64
-        var note: String
-
-        init(_ pause: SchedulePause) {
-            (self.untilSeconds, self.note) = (
-                pause.until.map { $0.milliseconds / 1000 } ?? .max, pause.note
-            )
-        }
-    }
-
-    /// Returns the pause with which a new job joins the maintenance window, if one is open.
-    func windowPause(at now: WallTime) -> SchedulePause? {
-        let longest = self.windowPauses.keys.max {
-            ($0.untilSeconds, $0.note) < ($1.untilSeconds, $1.note)
-        }
-        guard let longest, longest.untilSeconds > now.milliseconds / 1000 else { return nil }
-        let end =
-            longest.untilSeconds == .max ? nil : WallTime(milliseconds: longest.untilSeconds * 1000)
-        return SchedulePause(since: now, until: end, note: longest.note)
-    }
-
     mutating func update(_ key: Key, _ before: KeyRecord?, _ after: KeyRecord) {
-        if let pause = before?.window?.pause { self.count(WindowPause(pause), -1) }
-        if let pause = after.window?.pause { self.count(WindowPause(pause), 1) }
         Self.move(key, from: before?.hosts ?? [], to: after.hosts, in: &self.keysByHost)
         Self.move(
             key, from: Set(before?.job?.spec.dependencies ?? []),
@@ -55,11 +28,6 @@ struct DependencyIndex: Sendable {
         self.services.add(key, after, 1)
         if before?.job?.spec.placement.addresses.isEmpty == false { self.addressJobs.remove(key) }
         if after.job?.spec.placement.addresses.isEmpty == false { self.addressJobs.insert(key) }
-    }
-
-    private mutating func count(_ pause: WindowPause, _ change: Int) {
-        let count = (self.windowPauses[pause] ?? 0) + change
-        self.windowPauses[pause] = count > 0 ? count : nil
     }
 
     mutating func remove(_ key: Key, _ record: KeyRecord?) {

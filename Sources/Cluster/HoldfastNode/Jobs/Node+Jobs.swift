@@ -126,7 +126,7 @@ extension Node {
         let cappedRank = min(self.claimShares.offered[key]?.rank ?? rank, Self.rankLimit)
         var due = delay - waited
         if !isHeld, !record.canStart(at: self.wall) {
-            guard let end = record.pause(at: self.wall)?.until else {
+            guard !record.isScheduleEnding, let end = record.pause(at: self.wall)?.until else {
                 self.outbox.timers.cancel(.claim(key))
                 return
             }

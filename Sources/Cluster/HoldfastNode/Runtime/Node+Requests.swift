@@ -94,10 +94,10 @@ extension Node {
                 .resume(
                     request: nonce, at: now, isTimeConfirmed: self.clock.isConfirmed(at: self.now)))
         }
-        if change.mayCreateScheduleOrQueue,
-            let pause = self.learner.dependencies.windowPause(at: self.wall)
-        {
-            keyChange = .joiningWindow(keyChange, pause)
+        // C40: whoever creates a queue for its first task has just read the window.
+        if case .run(let spec) = change, spec.kind == .queue {
+            let window = WindowEntry(in: self.learner.entries[WindowEntry.id]?.record)
+            if window.isOpen(at: self.wall) { keyChange = .joiningWindow(keyChange, window) }
         }
         self.submit(
             .key(keyChange), to: .key(key), for: .changeRequest(id, key),
@@ -233,14 +233,6 @@ extension Node {
 }
 
 extension RequestedJobChange {
-    fileprivate var mayCreateScheduleOrQueue: Bool {
-        switch self {
-        case .declare(let spec), .run(let spec): spec.kind.canBePaused
-        case .deploy: true
-        default: false
-        }
-    }
-
     /// Converts the request into a change of the key's record.
     ///
     /// `now` is the cluster time.

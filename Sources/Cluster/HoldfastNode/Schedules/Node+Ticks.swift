@@ -257,7 +257,8 @@ extension Node {
     /// Returns the time until a key's next tick is due, or `nil` if none is.
     private func timeUntilTick(_ key: Key, _ record: KeyRecord) -> Duration? {
         guard let calendar = self.calendar(of: key), let state = record.schedule,
-            record.job?.isWanted == true, let next = calendar.next(after: state.decidedThrough)
+            record.job?.isWanted == true, !record.isScheduleEnding,
+            let next = calendar.next(after: state.decidedThrough)
         else { return nil }
         var due = calendar.due(next)
         if let pause = record.pause(at: self.wall) {
@@ -361,7 +362,7 @@ extension Node {
             return
         }
         let now = self.wall
-        if cached.record.pause(at: now) != nil {
+        if cached.record.pause(at: now) != nil || cached.record.isScheduleEnding {
             self.setTickTimer(key, cached.record)
             return
         }
@@ -419,7 +420,9 @@ extension Node {
         let untilMissed = wait(
             until: calendar.deadline(of: oldest, in: state, waitedUntil: waitedUntil))
         let untilNext =
-            calendar.next(after: plan.through).map { wait(until: calendar.due($0)) } ?? untilMissed
+            calendar.next(after: calendar.tick(dueAt: self.wall)).map {
+                wait(until: calendar.due($0))
+            } ?? untilMissed
         self.outbox.setTimer(
             .tick(key), after: min(untilMissed, untilNext, Self.maximumTickDelay) + rankDelay)
     }

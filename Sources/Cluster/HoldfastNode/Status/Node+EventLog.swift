@@ -50,6 +50,9 @@ extension Node {
                 .ready, key: key, host: holder.session.host, token: now.token, "ready")
         }
         self.emitTickEvents(key, before?.schedule, now)
+        if let ticks = now.mark?.givenUp, before != nil, ticks != before?.mark?.givenUp {
+            self.emitEvent(aboutGivenUp: ticks, of: key, now)
+        }
         guard now.idleReason != before?.idleReason ?? .none else { return }
         switch now.idleReason {
         case .none: break
@@ -58,7 +61,8 @@ extension Node {
         case .gaveUp:
             self.outbox.logEvent(
                 .restartLimitReached, key: key, token: now.token,
-                "restart limit reached; run 'holdfast start \(shell: key)' to try again")
+                (now.hasFailedAsLoop ? "not restarted in a loop" : "restart limit reached")
+                    + "; run 'holdfast start \(shell: key)' to try again")
         }
     }
 

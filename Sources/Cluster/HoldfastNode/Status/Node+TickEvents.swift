@@ -26,6 +26,11 @@ extension Node {
             "tick \(self.text(run.tick, record)) started \(DurationFormat.format(late)) late")
     }
 
+    mutating func emitEvent(aboutGivenUp ticks: TickSpan, of key: Key, _ record: KeyRecord) {
+        let text = ticks.text { self.text($0, record) }
+        self.outbox.logEvent(.skipped, key: key, "deployment \(record.fence) has given up \(text)")
+    }
+
     /// Returns the tick outcomes in `now` that are not in `before`.
     private static func newOutcomes(_ before: [TickOutcome], _ now: [TickOutcome]) -> [TickOutcome]
     {

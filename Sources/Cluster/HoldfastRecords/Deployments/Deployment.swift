@@ -40,6 +40,8 @@ package struct Deployment: Hashable, Sendable {
         /// The highest role that a revert may give to a job (G24).
         package var role = JobRole.administrator
         package var revertsOnFailure = false
+        /// Whether the deployment may give up ticks that wait (C47).
+        package var skipsTicks = false
         /// The limit of each wait, or `nil` for the default.
         package var timeout: Duration?
         package var minimumHealthyTime = ServiceCondition.minimumHealthyTime
@@ -74,6 +76,8 @@ package struct Deployment: Hashable, Sendable {
     package var prunes = false
     /// Whether such jobs are being deleted for their successors, which no other failure holds back.
     package var isReplacing = false
+    /// Whether the deployment deletes, removes or retimes a schedule, so that its own count from `startedAt` (C47).
+    package var endsSchedules = false
     /// Whether every change that waits for nothing has been made.
     package var isLaunched = false
     /// A flag of the stored format that has no meaning.
@@ -112,6 +116,8 @@ package struct Deployment: Hashable, Sendable {
     fileprivate static let trailingFields: [OptionalFieldCodec<Self>] = [
         .init(128, \.prunes, .bool, default: false),
         .init(129, \.isReplacing, .bool, default: false),
+        .init(130, \.endsSchedules, .bool, default: false),
+        .init(131, \.options.skipsTicks, .bool, default: false),
     ]
 
     /// Enters a later state.

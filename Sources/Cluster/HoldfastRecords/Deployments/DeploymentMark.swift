@@ -77,6 +77,8 @@ package struct DeploymentMark: Hashable, Sendable {
     @Indirect package var reverted: Attempt?
     /// The change that has yet to be made.
     @Indirect package var target: DeploymentTarget?
+    /// The ticks that the change or its revert has kept from running under this name (C47).
+    @Indirect package var givenUp: TickSpan?
 
     package init(_ number: UInt64, _ change: Change) {
         self.number = number
@@ -137,8 +139,11 @@ extension KeyRecord {
         return self.job?.spec.hasSameWork(as: new) != true
     }
 
-    /// Whether a tick or a manual run is in progress, which a deployment lets finish (C41).
-    package var runsTick: Bool { self.isScheduled && self.holder != nil && self.shouldRun }
+    /// Whether the staged change would interrupt a tick or a manual run, which it lets finish (C47).
+    package var isDelayedByTick: Bool {
+        self.isScheduled && self.holder != nil && self.shouldRun && self.isInterruptedByMark
+            && self.mark?.attempt.change.isRelease == true
+    }
 
     /// The staged definition, or else the present one if it can still run.
     package var upcomingSpec: JobSpec? {

@@ -44,6 +44,21 @@ package struct DeploymentStep: Hashable, Sendable {
         package var revisionFloor: UInt64 = 0
         /// Whether a change waits for this unchanged job, which therefore runs again if it has failed (C35).
         package var repeatsFailure = false
+        /// The facts that the encoding omits, so that no other host can apply the step (P7).
+        package var local = LocalFacts()
+
+        package init() {}
+    }
+
+    /// What a promotion needs to know about ticks, a deleted job and the maintenance window.
+    package struct LocalFacts: Hashable, Sendable {
+        /// The time after which new ticks count, if that is not the present (C47).
+        package var cutOver: WallTime?
+        /// The undecided ticks that the change gives up (C47).
+        package var givenUp: TickSpan?
+        /// What the deletion has saved, if a rollback creates the job again (C37).
+        package var savedState: SavedJobState?
+        package var window: WindowReading?
 
         package init() {}
     }
@@ -197,13 +212,19 @@ extension KeyRecord {
         _ isClosed: (SessionID) -> Bool
     ) -> KeyRecordChange.Result {
         guard var mark = self.mark, let target = mark.target else { return .keep(.already) }
+        let facts = promotion.local
+        // mutant c40ReadingIsFenced: true
+        let isCurrent = facts.window.map { $0.lastRequest == self.lastRequest } ?? true
+        guard isCurrent else { return .keep(.conflict) }
         var next = self
         if self.isInterruptedByMark {
-            if mark.attempt.change == .delete, self.runsTick { return .keep(.running) }
+            if self.isDelayedByTick { return .keep(.running) }
             // mutant c35MigrationIsNotReplaced: false
             if self.isDelayedByMigration { return .keep(.running) }
             // mutant c32DeploymentNeedsTurn: false
-            let needsTurn = mark.isInstance && mark.attempt.change != .delete && self.isServing
+            let needsTurn =
+                mark.isInstance && mark.attempt.change != .delete && self.isServing
+                && target.spec?.kind.canBePaused != true
             if needsTurn, !hasTurn {
                 guard mark.attempt.phase == .staged else { return .keep(.already) }
                 mark.attempt.phase = .waiting
@@ -222,7 +243,8 @@ extension KeyRecord {
         case (.delete, _): change = .remove(request: nonce)
         case (.restart, _): change = .restart(request: nonce, at: now)
         case (_, let spec?) where spec.kind != .scheduled: change = .declare(spec, request: nonce)
-        case (_, let spec?): change = .schedule(.declare(spec, request: nonce, at: now))
+        case (_, let spec?):
+            change = .schedule(.declare(spec, request: nonce, at: facts.cutOver ?? now))
         case (_, nil): break
         }
         switch change?.apply(to: next, counter: counter, isClosed: isClosed) {
@@ -234,6 +256,16 @@ extension KeyRecord {
             mark.target = nil
             next.mark = mark
             return .write(next)
+        }
+        let isUnscheduled = self.isScheduled && !next.isScheduled
+        // mutant c47GivenUpTicksAreListed: mark.givenUp
+        mark.givenUp = .covering([
+            mark.givenUp, facts.givenUp, isUnscheduled ? self.waitingAttempts(at: now) : nil,
+        ])
+        if let state = facts.savedState { next.restore(state, at: now) }
+        // mutant c40NewJobJoinsWindow: false
+        if let window = facts.window?.entry, next.kind?.isMigration == false {
+            next.join(window, at: facts.cutOver ?? now)
         }
         next.lastRequest = self.lastRequest
         mark.lastRevision = max(mark.lastRevision, promotion.revisionFloor)

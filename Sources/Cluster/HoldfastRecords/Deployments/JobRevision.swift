@@ -15,6 +15,8 @@ package struct JobRevision: Hashable, Sendable {
     package var isComplete = false
     /// When the job was deleted in this revision, and the rollback point that the deletion has left.
     package var deletion: RollbackPoint?
+    /// What the job had at that deletion.
+    package var savedState = SavedJobState()
     /// The deployment that has pruned the job under 1.0.0-rc2, or 0.
     package var prunedBy: UInt64 = 0
     /// The encoded specification.
@@ -38,7 +40,10 @@ package struct JobRevision: Hashable, Sendable {
     }
 
     private static let trailingFields: [OptionalFieldCodec<Self>] = [
-        .init(128, \.deletion, RollbackPoint.codec)
+        .init(128, \.deletion, RollbackPoint.codec),
+        .init(129, \.savedState.pause, .pause),
+        .init(130, \.savedState.isStopped, .bool, default: false),
+        .init(131, \.savedState.lastSuccessAt, .wallTime),
     ]
 
     fileprivate var bytes: [UInt8] {

@@ -30,6 +30,24 @@ extension KeyRecord {
         .init(136, UsedState.codec, get: { $0.usedState }, set: { $0.usedState = $1 }),
     ]
 
+    /// The trailing field that follows those of the history.
+    private static let givenUpFields: [OptionalFieldCodec<GivenUpTicks?>] = [
+        .init(137, GivenUpTicks.codec, get: { $0 }, set: { $0 = $1 })
+    ]
+
+    /// `DeploymentMark.givenUp` with its deployment, because an earlier release keeps the field under another mark.
+    private struct GivenUpTicks {
+        let deployment: UInt64
+        let ticks: TickSpan
+
+        static let codec = ByteCodec<Self> {
+            $0.writeVarint($1.deployment)
+            TickSpan.codec.write(&$0, $1.ticks)
+        } read: { (r) throws(WireFormatError) in
+            Self(deployment: try r.smallCounter(), ticks: try TickSpan.codec.read(&r))
+        }
+    }
+
     /// `Holder.failure` with the token of its run, because an earlier release keeps the field when the run ends.
     private struct HolderFailure {
         let token: Token
@@ -80,6 +98,11 @@ extension KeyRecord {
                 trailing: Self.failureFields, of: HolderFailure(token: self.token, reason: reason))
         }
         if self.job != nil { out.write(trailing: Self.historyFields, of: self) }
+        if let ticks = self.mark?.givenUp {
+            out.write(
+                trailing: Self.givenUpFields, of: GivenUpTicks(deployment: self.fence, ticks: ticks)
+            )
+        }
         out.write(self.unknownFields)
         return out.bytes
     }
@@ -140,6 +163,11 @@ extension KeyRecord {
         }
         let history = try input.read(trailing: Self.historyFields, into: self)
         if self.job != nil { self = history }
+        if let givenUp = try input.read(trailing: Self.givenUpFields, into: nil),
+            givenUp.deployment == self.fence
+        {
+            self.mark?.givenUp = givenUp.ticks
+        }
         self.unknownFields = try input.finishWithUnknownFields()
     }
 }

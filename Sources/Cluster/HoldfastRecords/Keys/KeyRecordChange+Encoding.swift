@@ -9,6 +9,13 @@ extension KeyRecordChange {
         case .started(_, _, _, _, _, _, let failure): failure == nil
         case .free(_, let report): report.failure == nil
         case .schedule(.decideTicks(let plan, _, _, _)): plan.replacedAttempt == nil
+        case .deploy(let step, _):
+            if case .promote(let promotion) = step.action {
+                promotion.local == .init()
+            } else {
+                true
+            }
+        case .joiningWindow(let change, let window): !window.stops && change.isForwardable
         default: true
         }
     }
@@ -77,9 +84,11 @@ extension ByteWriter {
             self.writeHeader(41, request)
             ByteCodec.windowChange.write(&self, change)
             self.write(now)
-        case .joiningWindow(let change, let pause):
-            self.write(UInt8(42))
-            self.write(pause)
+        case .joiningWindow(let change, let window):
+            if let pause = window.pause {
+                self.write(UInt8(42))
+                self.write(pause)
+            }
             self.write(change)
         case .requestMove(let host, let request, let needsTurn):
             self.writeHeader(14, request)
@@ -108,7 +117,7 @@ extension ByteReader {
         let tag = try self.byte()
         guard tag == 42 else { return try self.keyChange(tag) }
         let pause = try self.pause()
-        return .joiningWindow(try self.keyChange(try self.byte()), pause)
+        return .joiningWindow(try self.keyChange(try self.byte()), WindowEntry(pause: pause))
     }
 
     private mutating func keyChange(_ tag: UInt8) throws(WireFormatError) -> KeyRecordChange {

@@ -57,7 +57,7 @@ package enum KeyRecordChange: Hashable, Sendable {
     case pauseQueue(SchedulePause?, request: Nonce)
     indirect case window(WindowChange, request: Nonce, at: WallTime)
     /// Makes a change, and puts a schedule or a queue that it creates into a maintenance window (C40).
-    indirect case joiningWindow(KeyRecordChange, SchedulePause)
+    indirect case joiningWindow(KeyRecordChange, WindowEntry)
 
     /// The holder's report of how its run ended, sent when it frees the key.
     package struct ExitReport: Hashable, Sendable {
@@ -324,12 +324,12 @@ package enum KeyRecordChange: Hashable, Sendable {
             return .write(next)
         case .window(let change, let request, let now):
             return change.apply(to: next, request, at: now)
-        case .joiningWindow(let change, let pause):
+        case .joiningWindow(let change, let window):
             let result = change.evaluate(on: record, counter: counter, isClosed: isClosed)
             guard case .write(var created) = result, created.canBePaused, !next.canBePaused else {
                 return result
             }
-            created.changeWindow(at: pause.since) { $0.pause = pause }
+            created.join(window, at: window.pause?.since ?? WallTime(milliseconds: 0))
             return .write(created)
         }
     }

@@ -1,6 +1,6 @@
 package import HoldfastCore
 
-/// A job's part in a maintenance window, which `pause '*'` and `stop '*'` open (C40).
+/// A job's copy of the `WindowEntry`, which `pause '*'` and `stop '*'` open (C40).
 ///
 /// It is kept beside the job's own pause and stop, so that closing the window leaves those as they
 /// were. It is in each record, so that the ballot that decides a tick sees it.
@@ -25,6 +25,17 @@ package enum WindowChange: Hashable, Sendable {
     case start
 
     func apply(to record: KeyRecord, _ request: Nonce, at now: WallTime) -> KeyRecordChange.Result {
+        let result = self.changeCopy(in: record, request, at: now)
+        guard case .keep = result, record.awaitsWindow else { return result }
+        // The deployment must read the window again.
+        var next = record
+        next.lastRequest = request
+        return .write(next)
+    }
+
+    private func changeCopy(in record: KeyRecord, _ request: Nonce, at now: WallTime)
+        -> KeyRecordChange.Result
+    {
         guard let job = record.job else { return .keep(.unknownKey) }
         var next = record
         switch self {
@@ -68,6 +79,20 @@ extension KeyRecord {
         self.window?.stop != nil && self.job?.isStoppedByUser == true
     }
 
+    /// The tick whose run the window's stop has ended, or is still ending.
+    package var tickCutShortByWindow: WallTime? {
+        guard self.isStoppedByWindow, let state = self.schedule else { return nil }
+        if self.holder != nil, let run = state.run { return run.isManual ? nil : run.tick }
+        for outcome in state.outcomesWithoutBackfills.reversed() {
+            guard case .ended(let run) = outcome.kind else { continue }
+            // The two times come from different hosts.
+            let start = (state.windowPeriod?.since.milliseconds ?? 0) - 1000
+            let isCutShort = run.cause == .stopped && run.endedAt.milliseconds >= start
+            return isCutShort && !outcome.isManual ? outcome.first : nil
+        }
+        return nil
+    }
+
     /// The pause that a user has given this schedule or queue by its name, which may have ended.
     package var ownPause: SchedulePause? {
         self.isScheduled ? self.schedule?.pause : self.queuePause
@@ -101,7 +126,7 @@ extension KeyRecord {
     }
 
     /// Returns the record after a change that needs neither a token nor the state of a session.
-    fileprivate func after(_ change: KeyRecordChange) -> KeyRecord {
+    func after(_ change: KeyRecordChange) -> KeyRecord {
         guard case .write(let next) = change.apply(to: self, counter: 0, isClosed: { _ in false })
         else { return self }
         return next

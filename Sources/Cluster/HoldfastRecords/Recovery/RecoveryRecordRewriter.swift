@@ -198,8 +198,8 @@ extension KeyRecordChange {
     /// A task that was assigned before the recovery consumes its turn in the slot but does not
     /// start. A deployment from before the recovery can only close its marks.
     package func afterRecovery(base: Token) -> KeyRecordChange {
-        if case .joiningWindow(let change, let pause) = self {
-            return .joiningWindow(change.afterRecovery(base: base), pause)
+        if case .joiningWindow(let change, let window) = self {
+            return .joiningWindow(change.afterRecovery(base: base), window)
         }
         // mutant r8DeploymentIsAbandoned: false
         if case .deploy(var step, let now) = self, step.number <= base {

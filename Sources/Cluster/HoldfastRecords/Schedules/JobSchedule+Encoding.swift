@@ -82,7 +82,7 @@ extension JobSchedule {
 }
 
 extension ByteCodec<WallTime> {
-    fileprivate static let wallTime = Self(
+    static let wallTime = Self(
         write: { $0.write($1) }, read: { (r) throws(WireFormatError) in try r.wallTime() })
 }
 

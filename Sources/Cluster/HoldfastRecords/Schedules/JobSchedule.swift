@@ -243,8 +243,10 @@ extension JobSpec {
     /// Whether the job is known to work on the time in `HOLDFAST_TICK`, so that it can run for a past tick.
     package var readsTick: Bool {
         let name = "HOLDFAST_TICK".utf8
+        let words =
+            self.command + (self.container?.command ?? []) + self.plan.preStart.flatMap(\.command)
         return self.schedule?.allowsBackfill == true
-            || (self.command + (self.container?.command ?? [])).contains { word in
+            || words.contains { word in
                 word.utf8.indices.contains { word.utf8[$0...].starts(with: name) }
             }
     }

@@ -6,9 +6,11 @@ extension KeyRecord {
 
     /// Returns whether a run may start at `now`.
     ///
-    /// While the schedule is paused, only a manual run (`run-now`) may start.
+    /// While the schedule is paused, only a manual run (`run-now`) may start. While a deployment ends
+    /// it, nothing may (C47).
     package func canStart(at now: WallTime) -> Bool {
         guard self.isScheduled, let state = self.schedule else { return true }
+        guard !self.isScheduleEnding else { return false }
         return self.pause(at: now) == nil || state.run?.isManual == true
     }
 

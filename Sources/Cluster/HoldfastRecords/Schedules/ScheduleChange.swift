@@ -55,6 +55,7 @@ package enum ScheduleChange: Hashable, Sendable {
                 return .keep(Self.refusal(of: next))
             }
             guard next.job?.isWanted == true else { return .keep(.notWanted) }
+            guard !next.isScheduleEnding else { return .keep(.deploying) }
             if let tick = manual?.tick, state.hasDecidedTick(after: tick) {
                 manual?.isBackfill = true
             }
@@ -157,7 +158,8 @@ package enum ScheduleChange: Hashable, Sendable {
         }
         // mutant c7TicksStartAtApply:
         //   if !isSame { state.decidedThrough = WallTime(milliseconds: now.milliseconds - 60_000) }
-        state.trimHistory(to: schedule.historyLimit)
+        // The note about an edit must not displace the last outcome, on which dependents rely.
+        state.trimHistory(to: max(schedule.historyLimit, 2))
         let generation = next.job?.generation ?? next.holder?.generation ?? 0
         // The current run continues with the definition that applied when its tick was decided.
         if next.holder != nil, next.holder?.generation == next.job?.generation,
@@ -197,6 +199,7 @@ package enum ScheduleChange: Hashable, Sendable {
         // C7: a pause may have been chosen while the plan was in flight.
         // mutant c7PauseHolds: true
         guard next.pause(at: now) == nil else { return .keep(.already) }
+        guard !next.isScheduleEnding else { return .keep(.deploying) }
         if isClosed(session) { return .keep(.held) }
         if next.window?.pause?.lasts(beyond: now) == false { next.dropWindowPause() }
         if let holder = next.holder, isClosed(holder.session) { next.loseHolding(holder, at: now) }

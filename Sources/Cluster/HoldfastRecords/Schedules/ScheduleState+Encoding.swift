@@ -192,3 +192,8 @@ extension ByteReader {
             note: try self.text(limit: Limits.noteBytes))
     }
 }
+
+extension ByteCodec<SchedulePause> {
+    static let pause = Self(
+        write: { $0.write($1) }, read: { (r) throws(WireFormatError) in try r.pause() })
+}

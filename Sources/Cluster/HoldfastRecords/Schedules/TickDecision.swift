@@ -88,3 +88,40 @@ extension TickDecision {
         self.unmet = []
     }
 }
+
+extension KeyRecord {
+    /// Returns the record as it will be once a host has decided its due ticks.
+    ///
+    /// `blocked` has the ticks that stay undecided until a user repeats a dependency that has failed.
+    package func afterDueTicks(of key: Key, at now: WallTime, in jobs: some JobLookup)
+        -> (record: KeyRecord, blocked: BlockedTicks?)
+    {
+        guard let schedule = self.job?.spec.schedule, self.job?.isWanted == true,
+            self.pause(at: now) == nil, !self.isScheduleEnding
+        else { return (self, nil) }
+        var next = self
+        var blocked = BlockedTicks?.none
+        if let decision = self.tickDecision(of: key, at: now, in: jobs) {
+            let due = decision.plan.due
+            if let first = due.first, let last = due.last,
+                let failed = decision.unmet.first(where: { $0.reason == .tickFailed })
+            {
+                let ticks = TickSpan(first: first, last: last, count: UInt32(due.count))
+                blocked = BlockedTicks(ticks: ticks, dependency: failed.key)
+            }
+            let plan =
+                decision.unmet.isEmpty ? decision.plan : decision.plan.waiting(for: .dependency)
+            if plan.isValid {
+                next.schedule?.decide(plan, schedule, at: now, isKeyHeld: self.holder != nil)
+            }
+        }
+        if next.holder == nil { _ = next.skipExpiredTick(at: now) }
+        return (next, blocked)
+    }
+}
+
+/// Due ticks that run only if a user repairs their dependency in time.
+package struct BlockedTicks: Hashable, Sendable {
+    package let ticks: TickSpan
+    package let dependency: Key
+}

@@ -54,19 +54,15 @@ extension TickNotes {
                     tick: try r.optional { (r) throws(WireFormatError) in try r.wallTime() },
                     hasArguments: try r.bool(), isBackfill: try r.bool()))
         }
-        let time = ByteCodec<WallTime>(
-            write: { $0.write($1) }, read: { (r) throws(WireFormatError) in try r.wallTime() })
-        let period = ByteCodec<SchedulePause>(
-            write: { $0.write($1) }, read: { (r) throws(WireFormatError) in try r.pause() })
         let limit = 2 * Limits.keptTickCount
         return [
             .init(
                 first, .list(of: note, limit: limit), default: [], get: { $0.notes },
                 set: { $0.notes = $1 }),
             .init(
-                first + 1, .list(of: time, limit: limit), default: [], get: { $0.windowTicks },
+                first + 1, .list(of: .wallTime, limit: limit), default: [], get: { $0.windowTicks },
                 set: { $0.windowTicks = $1 }),
-            .init(first + 2, period, get: { $0.windowPeriod }, set: { $0.windowPeriod = $1 }),
+            .init(first + 2, .pause, get: { $0.windowPeriod }, set: { $0.windowPeriod = $1 }),
         ]
     }
 }

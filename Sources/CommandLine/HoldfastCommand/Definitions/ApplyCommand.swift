@@ -36,10 +36,15 @@ struct ApplyCommand: ParsableCommand {
             change one at a time. After a failure, the remaining ones keep their definition. After \
             a success, the instances above a lowered 'instances' are deleted.
 
+            A deployment that deletes or retimes a schedule is refused while one of its ticks \
+            waits, unless it has --skip-ticks. The new schedules count from its start, so a tick \
+            that is due meanwhile runs late.
+
             EXIT STATUS:
               0   All jobs were applied, and the changed jobs are running.
               1   A job could not be applied, or did not start or stay running,
-                  even if it was reverted. Or the deployment was superseded.
+                  even if it was reverted. Or the deployment was superseded,
+                  or has given up a tick without --skip-ticks.
               64  A deletion needs confirmation.
               65  The jobs file is invalid or unreadable, or the cluster has
                   refused it.

@@ -29,6 +29,10 @@ struct ApplyOptions: ParsableArguments {
         transform: { $0 == "0" ? .zero : try Duration.waitArgument($0) })
     var minHealthyTime: Duration?
 
+    @Flag(
+        help: "Delete or retime a schedule even if one of its ticks waits, which then never runs.")
+    var skipTicks = false
+
     @Flag(help: "Print the outcome of each job as JSON.")
     var json = false
 
@@ -36,7 +40,7 @@ struct ApplyOptions: ParsableArguments {
 
     /// The options that affect the deployment, as words of a command.
     var words: [String] {
-        (self.noWait ? ["--no-wait"] : [])
+        (self.noWait ? ["--no-wait"] : []) + (self.skipTicks ? ["--skip-ticks"] : [])
             + (self.timeout.map { ["--timeout", DurationFormat.format($0)] } ?? [])
             + (self.minHealthyTime.map {
                 ["--min-healthy-time", $0 == .zero ? "0" : DurationFormat.format($0)]
@@ -46,9 +50,11 @@ struct ApplyOptions: ParsableArguments {
     func deploymentOptions(autoRevert: Bool = false) throws(CommandFailure) -> DeploymentOptions {
         let time =
             if let time = self.minHealthyTime { time } else { try Self.defaultMinHealthyTime() }
-        return DeploymentOptions(
+        var options = DeploymentOptions(
             autoRevert: autoRevert ? true : nil, timeoutSeconds: self.timeout?.inSeconds,
             minHealthySeconds: time.inSeconds)
+        options.skipTicks = self.skipTicks ? true : nil
+        return options
     }
 
     /// Follows a deployment, and prints the outcome of each job.
@@ -79,6 +85,7 @@ struct ApplyOptions: ParsableArguments {
         if !self.noWait || rows.contains(where: { $0.outcome == .deferred }) {
             try report.check(rows, of: deployment, showsTable: Output.isTerminal && !self.json)
         }
+        if !self.skipTicks { try report.checkTicks(rows, of: deployment) }
         guard !self.noWait else { return }
         if !warnsFirst { client.warnOfMissingPrerequisites(of: jobs) }
         Self.warnOfPortErrors(of: jobs, client)

@@ -122,6 +122,9 @@ struct DeploymentReport {
         if count > 0, deployment.ended != nil {
             Output.error("holdfast: \(Formatting.count(count, "job")) deleted")
         }
+        for row in rows {
+            if let ticks = row.skippedTicks { warn(row, Formatting.localizingTimes(ticks.text)) }
+        }
         for row in rows where deployment.state == .failed {
             let name = TerminalSanitizer.shellQuote(row.key)
             switch (row.reverted, row.error) {
@@ -193,6 +196,18 @@ struct DeploymentReport {
                 + (count == 0 ? "" : ", and \(unapplied)"),
             why: showsTable ? "" : (failed.count == 1 ? "" : "for example, ") + why,
             next: hint,
+            exitStatus: .negative)
+    }
+
+    /// Throws if the deployment has given up a tick, which began to wait only after its start (C47).
+    func checkTicks(_ rows: [Row], of deployment: DeploymentDocument) throws(CommandFailure) {
+        guard let row = rows.first(where: { $0.skippedTicks != nil }) else { return }
+        throw CommandFailure(
+            summary:
+                "deployment \(deployment.number) has made its changes, but has given up a tick",
+            why: "'\(row.key)' \(Formatting.localizingTimes(row.skippedTicks?.text ?? ""))",
+            next:
+                "if that work is still needed, use 'holdfast run-now' on the job that does it now",
             exitStatus: .negative)
     }
 

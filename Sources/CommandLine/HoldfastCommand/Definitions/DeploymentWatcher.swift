@@ -12,6 +12,9 @@ struct DeploymentWatcher {
     /// How long the agent or the quorum may be away, as during an upgrade, before the command gives up.
     private static let patience = Duration.seconds(15)
 
+    /// How long a tick that is about to start may delay the request.
+    private static let tickPatience = Duration.seconds(5)
+
     private let client: HoldfastClient
     private(set) var deployment: DeploymentDocument
     /// The planned effect on each job, until a list of the deployment's jobs replaces it.
@@ -31,11 +34,34 @@ struct DeploymentWatcher {
         InterruptNotice.set(
             "holdfast: if the deployment has begun, it continues; see 'holdfast status'")
         let result = try TerminalWaitNotice.during("the cluster to accept \(source)") {
-            try client.wait(checkWith: "holdfast status", for: submit)
+            try Self.submit(submit, client)
         }
         (self.client, self.deployment, self.rows) = (client, result.deployment, result.results)
         self.indices = Dictionary(result.results.enumerated().map { (ByteEqualString($1.key), $0) })
         { $1 }
+    }
+
+    /// Sends the request, and repeats it for a moment while it is refused for a tick that waits (C47).
+    private static func submit(
+        _ request: @escaping @Sendable (HoldfastClient) async throws -> ApplyResult,
+        _ client: HoldfastClient
+    ) throws -> ApplyResult {
+        var deadline = ContinuousClock.Instant?.none
+        var pause = Duration.milliseconds(100)
+        while true {
+            do {
+                return try client.wait(checkWith: "holdfast status", for: request)
+            } catch {
+                let end = deadline ?? .now + Self.tickPatience
+                guard error.document.options == ["--skip-ticks"], ContinuousClock.now < end else {
+                    throw error
+                }
+                usleep(useconds_t(pause.wholeNanoseconds / 1000))
+                deadline = end
+                pause = min(pause * 2, .milliseconds(700))
+                CommandDeadline.restart()
+            }
+        }
     }
 
     /// Waits for the end of the deployment, or only for one look at its jobs if `waits` is not set.
@@ -125,6 +151,9 @@ struct DeploymentWatcher {
             guard let index = self.indices[ByteEqualString(job.key)] else { continue }
             job.previousSet = job.outcome == .deferred ? nil : self.rows[index].previousSet
             job.restoredRevision = self.rows[index].restoredRevision
+            if job.outcome == .deferred, self.deployment.ended == nil {
+                job.skippedTicks = self.rows[index].skippedTicks
+            }
             self.rows[index] = job
             self.listed.insert(index)
         }

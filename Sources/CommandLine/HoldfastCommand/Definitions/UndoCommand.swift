@@ -21,13 +21,16 @@ struct UndoCommand: ParsableCommand {
             A deleted job returns only with --to if a job was created since, which may be its successor.
 
             The cluster performs the rollback like 'holdfast apply', and the restored definitions get \
-            new revision numbers. A migration is not run again.
+            new revision numbers. A migration is not run again. A deleted job returns with its own pause \
+            or stop, and with its last success.
 
             EXIT STATUS:
               0   The job was rolled back. It is running, or it stays stopped or scheduled.
               1   The job could not be rolled back or is not running, or the
-                  rollback was ambiguous or superseded.
+                  rollback was ambiguous or superseded, or has given up a tick
+                  without --skip-ticks.
               4   No suitable revision is available.
+              65  The cluster has refused the rollback, such as for a tick that waits.
               69  There is no quorum, or the agent is unreachable.
               75  The outcome is unknown.
 

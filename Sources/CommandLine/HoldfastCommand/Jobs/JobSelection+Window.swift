@@ -2,32 +2,41 @@ internal import Holdfast
 internal import HoldfastAPI
 internal import HoldfastCore
 
-/// Completes the commands that open and close a maintenance window (C40).
+/// The part of `pause`, `stop`, `resume` and `start` that opens or closes the maintenance window (C40).
 extension JobSelection {
-    /// Calls `body` with each suitable job that was created while the command was changing the others.
-    func forEachLateJob(
-        _ client: HoldfastClient, where isSuitable: (KeyDocument) -> Bool,
-        _ body: (Key) throws -> Void
-    ) throws {
-        guard !self.windowKeys.isEmpty else { return }
-        let known = Set(self.keys.map(\.text))
-        for job in try client.jobs(matching: KeyPattern("*"))
-        where isSuitable(job) && !known.contains(job.key) {
-            try body(try Key(job.key))
+    /// Selects jobs, after it has sent `opening` if an argument is `*`.
+    ///
+    /// A job that the selection misses is created after the opening, and so joins the window by itself.
+    static func opening(
+        _ opening: EndpointRequest<OpenedWindowDocument>, _ patterns: [KeyPattern],
+        to verb: String,
+        _ client: HoldfastClient, where isSuitable: (KeyDocument) -> Bool
+    ) throws -> Self {
+        let jobs = try Self(patterns, to: verb, client, changesWindow: true, where: isSuitable)
+        guard jobs.hasWindow else { return jobs }
+        if try !client.send(opening).holdsNewJobs {
+            Output.error("note: until all hosts are upgraded, new jobs are refused in the window")
         }
+        CommandDeadline.restart()
+        return try Self(patterns, to: verb, client, changesWindow: true, where: isSuitable)
     }
 
-    /// Lists the jobs that a user had paused or stopped by name, which the window leaves as they are.
-    ///
-    /// `state` is "paused" or "stopped", and `verb` is the command that ends it.
-    func listRemaining(
-        _ state: String, until verb: String, _ cause: (KeyDocument) -> KeyDocument.Suspension?
-    ) {
-        for key in self.keys
-        where self.windowKeys.contains(key) && self.statuses[key].flatMap(cause) == .user {
-            Output.error(
-                TerminalSanitizer.sanitize(
-                    "note: '\(key)' stays \(state) until 'holdfast \(shell: verb) \(shell: key)'"))
+    /// Closes the window if an argument is `*`, and lists the lost ticks and the jobs that stay suspended.
+    func closeWindow(_ client: HoldfastClient) throws {
+        guard self.hasWindow else { return }
+        let window = try TerminalWaitNotice.during("the maintenance window to close") {
+            try client.send(EndpointRequest(.closeWindow))
         }
+        CommandDeadline.restart()
+        let named = Set(self.keys.filter { !self.windowKeys.contains($0) }.map(\.text))
+        let notes =
+            window.ticks.map { "warning: \($0.text)" }
+            + window.paused.filter { !named.contains($0) }.map {
+                "note: '\($0)' stays paused until 'holdfast resume \(shell: $0)'"
+            }
+            + window.stopped.filter { !named.contains($0) }.map {
+                "note: '\($0)' stays stopped until 'holdfast start \(shell: $0)'"
+            }
+        for note in notes { Output.error(TerminalSanitizer.sanitize(note)) }
     }
 }

@@ -18,6 +18,8 @@ struct JobSelection {
     private(set) var statuses: [Key: KeyDocument] = [:]
     /// The jobs that only the pattern `*` selects, which opens or closes a maintenance window (C40).
     private(set) var windowKeys: Set<Key> = []
+    /// Whether an argument is that pattern.
+    private(set) var hasWindow = false
     /// The jobs that an argument names exactly.
     private(set) var namedKeys: Set<Key> = []
     /// Whether the command line names exactly one job, so that the output need not repeat its name.
@@ -33,12 +35,13 @@ struct JobSelection {
     ///   - verb: The action, which completes "cannot …".
     ///   - client: The client for the agent.
     ///   - stale: Whether the host's cached list suffices without a quorum.
+    ///   - changesWindow: Whether `*` opens or closes the window, so that it need not select a job.
     ///   - isSuitable: Returns whether a pattern or a template selects a matching job.
     /// - Throws: `CommandFailure` if a pattern selects nothing, or `APIFailure` if one of several
     ///   named jobs does not exist.
     init(
         _ patterns: [KeyPattern], to verb: String, _ client: HoldfastClient, stale: Bool = false,
-        where isSuitable: (KeyDocument) -> Bool = { _ in true }
+        changesWindow: Bool = false, where isSuitable: (KeyDocument) -> Bool = { _ in true }
     ) throws {
         (self.verb, self.isSingle) = (verb, patterns.count == 1)
         var seen = Set<Key>()
@@ -63,7 +66,7 @@ struct JobSelection {
                     keys.append(key)
                     self.statuses[key] = job
                 }
-                guard !keys.isEmpty else {
+                guard !keys.isEmpty || (changesWindow && pattern.description == "*") else {
                     throw CommandFailure(
                         summary:
                             "cannot \(verb) \(TerminalSanitizer.shellQuote(pattern.description))",
@@ -78,6 +81,7 @@ struct JobSelection {
             self.keys += added
             if isNamed { self.namedKeys.formUnion(keys) }
             if !isNamed, pattern.description == "*" {
+                self.hasWindow = true
                 self.windowKeys.formUnion(added)
             } else {
                 self.windowKeys.subtract(keys)

@@ -16,8 +16,8 @@ struct StartCommand: ParsableCommand {
             for a run that is still within its 'ready.timeout'.
 
             With several jobs, each line begins with the job's name. A pattern does not select \
-            finished jobs. The pattern '*' starts only the jobs that "holdfast stop '*'" has stopped, \
-            and lists those that stay stopped.
+            finished jobs. The pattern '*' closes the maintenance window like "holdfast resume '*'", \
+            and then waits for the jobs. It starts no job that was stopped by name.
 
             EXIT STATUS:
               0   The job is running, or is scheduled for its next tick.
@@ -39,17 +39,18 @@ struct StartCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.connection.client()
-        var jobs = try JobSelection(self.keys, to: "start", client) {
+        var jobs = try JobSelection(self.keys, to: "start", client, changesWindow: true) {
             $0.phase != .finished || $0.stoppedBy == .window
         }
         let windowKeys = jobs.windowKeys
         func request(_ key: Key) -> EndpointRequest<KeyDocument> {
-            EndpointRequest(.startJob, key.text).with(.inWindow, windowKeys.contains(key))
+            EndpointRequest(windowKeys.contains(key) ? .getKey : .startJob, key.text)
         }
-        jobs.listRemaining("stopped", until: "start", \.stoppedBy)
+        try jobs.closeWindow(client)
         // A job may depend on a later one. Each start is sent once, because another could repeat the job.
         var results: [Key: Result<KeyDocument, APIFailure>] = [:]
-        for key in jobs.keys.dropFirst(windowKeys.isEmpty ? 1 : 0) where !self.waitOptions.noWait {
+        for key in jobs.keys.dropFirst(windowKeys.isEmpty ? 1 : 0)
+        where !self.waitOptions.noWait || windowKeys.contains(key) {
             results[key] = Result { () throws(APIFailure) in
                 try client.send(request(key))
             }
@@ -63,7 +64,6 @@ struct StartCommand: ParsableCommand {
                 try results[key]?.get()
                 ?? client.start(
                     key, "start", self.waitOptions, with: request(key))
-            if windowKeys.contains(key) { client.noteInterruptedTick(of: document) }
             // A job that is paused, was idle, or had failed before the window, does not start.
             if windowKeys.contains(key),
                 document.desiredState != .running || [.failed, .finished].contains(document.phase)
@@ -72,7 +72,7 @@ struct StartCommand: ParsableCommand {
                 if self.waitOptions.json { try Output.json(document) }
                 return
             }
-            if results[key] != nil, document.phase != .scheduled {
+            if results[key] != nil, !self.waitOptions.noWait, document.phase != .scheduled {
                 document = try client.waitUntilReady(
                     key, above: 0, timeout: CommandDeadline.remaining)
             }

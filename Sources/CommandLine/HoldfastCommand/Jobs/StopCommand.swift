@@ -15,8 +15,9 @@ struct StopCommand: ParsableCommand {
             with 'holdfast start'. With --keep-schedule, only the present run of a scheduled job \
             ends, and its next tick runs as usual.
 
-            The pattern '*' opens a maintenance window, which "holdfast start '*'" closes. Jobs \
-            that were stopped by name then stay stopped, and ticks are treated as after an outage.
+            The pattern '*' opens the maintenance window, which also stops the jobs that are created \
+            in it, except for migrations. "holdfast start '*'" closes it. Jobs that were stopped by \
+            name then stay stopped, and ticks are treated as after an outage.
 
             Several jobs are stopped in the reverse order of 'depends_on': a job is stopped only \
             after the named jobs that depend on it have exited. --timeout applies to each job.
@@ -57,7 +58,10 @@ struct StopCommand: ParsableCommand {
             let jobs = try JobSelection(self.keys, to: "stop", client) { $0.timeZone != nil }
             return try jobs.forEach { try self.stopRun(of: $0, client) }
         }
-        let jobs = try JobSelection(self.keys, to: "stop", client) { $0.phase != .finished }
+        let opening = EndpointRequest(.openWindow).with(.stopsJobs, true)
+        let jobs = try JobSelection.opening(opening, self.keys, to: "stop", client) {
+            $0.phase != .finished
+        }
         let keys = jobs.keys
         func request(_ key: Key) -> EndpointRequest<KeyDocument> {
             EndpointRequest(.stopJob, key.text).with(.inWindow, jobs.windowKeys.contains(key))

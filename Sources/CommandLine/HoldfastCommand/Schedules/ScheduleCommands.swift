@@ -40,7 +40,7 @@ struct PauseCommand: ParsableCommand {
 
             A paused queue accepts tasks but starts none. Its running tasks continue.
 
-            The pattern '*' opens a maintenance window for all schedules and queues, also for \
+            The pattern '*' opens the maintenance window for all schedules and queues, also for \
             those that are created in it. It leaves each job's own pause alone, and its ticks are \
             treated as after an outage. No other pattern shortens a pause.
 
@@ -84,14 +84,14 @@ struct PauseCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.connection.client()
-        let jobs = try JobSelection(self.keys, to: "pause", client, where: \.canBePaused)
+        let opening = EndpointRequest(.openWindow).with(.pauseDuration, self.duration)
+            .with(.note, self.note.isEmpty ? nil : self.note)
+        let jobs = try JobSelection.opening(
+            opening, self.keys, to: "pause", client, where: \.canBePaused)
         try jobs.forEach {
             try self.pause(
                 $0, inWindow: jobs.windowKeys.contains($0), isNamed: jobs.namedKeys.contains($0),
                 client)
-        }
-        try jobs.forEachLateJob(client, where: \.canBePaused) {
-            try self.pause($0, inWindow: true, isNamed: false, client)
         }
     }
 
@@ -116,8 +116,9 @@ struct ResumeCommand: ParsableCommand {
         commandName: "resume",
         abstract: "Resume a paused schedule or queue.",
         discussion: """
-            The pattern '*' only closes the maintenance window, and lists the jobs that stay paused. \
-            A job's name ends both its own pause and its part in the window.
+            The pattern '*' closes the maintenance window, and also starts the jobs that it has \
+            stopped. It lists the ticks that will not run, and the jobs that stay paused or stopped \
+            by name. A job's name ends both its own pause and its pause in the window.
 
             A schedule that is not paused may be blocked, because the clocks were ahead and were \
             then set back. The command restarts such a schedule at the current time, so ticks that \
@@ -142,26 +143,36 @@ struct ResumeCommand: ParsableCommand {
 
     func run() throws {
         let client = try self.connection.client()
-        let jobs = try JobSelection(self.keys, to: "resume", client, where: \.canBePaused)
-        try jobs.forEach {
-            let inWindow = jobs.windowKeys.contains($0)
-            let changesNothing = inWindow && jobs.statuses[$0]?.pausedBy == nil
-            try self.resume($0, inWindow: inWindow, changesNothing: changesNothing, client)
+        let jobs = try JobSelection(
+            self.keys, to: "resume", client, changesWindow: true, where: \.canBePaused)
+        try jobs.closeWindow(client)
+        let list =
+            jobs.windowKeys.isEmpty ? [] : try client.send(EndpointRequest(.listTimers)).timers
+        let timers = Dictionary(list.map { (ByteEqualString($0.key), $0) }) { $1 }
+        try jobs.forEach { key in
+            guard jobs.windowKeys.contains(key) else { return try self.resume(key, client) }
+            let before = jobs.statuses[key]
+            if let timer = timers[ByteEqualString(key.text)] {
+                let changesNothing = before?.pausedBy == nil && before?.stoppedBy != .window
+                try self.show(timer, of: key, inWindow: true, changesNothing: changesNothing)
+            } else if before?.tasks != nil {
+                try self.options.show(client.send(EndpointRequest(.getQueue, key.text)))
+            }
         }
-        try jobs.forEachLateJob(client, where: \.canBePaused) {
-            try self.resume($0, inWindow: true, changesNothing: false, client)
-        }
-        jobs.listRemaining("paused", until: "resume", \.pausedBy)
     }
 
-    private func resume(_ key: Key, inWindow: Bool, changesNothing: Bool, _ client: HoldfastClient)
-        throws
-    {
-        let request = EndpointRequest(.resumeSchedule, key.text).with(.inWindow, inWindow)
-        guard let timer = try client.unlessQueue(key, request) else {
-            return try self.options.show(
-                client.send(EndpointRequest(.resumeQueue, key.text).with(.inWindow, inWindow)))
+    private func resume(_ key: Key, _ client: HoldfastClient) throws {
+        guard let timer = try client.unlessQueue(key, EndpointRequest(.resumeSchedule, key.text))
+        else {
+            return try self.options.show(client.send(EndpointRequest(.resumeQueue, key.text)))
         }
+        try self.show(timer, of: key, inWindow: false, changesNothing: false)
+        client.noteSkippedTicks(of: key, zone: timer.timeZone)
+    }
+
+    private func show(
+        _ timer: ScheduledJobDocument, of key: Key, inWindow: Bool, changesNothing: Bool
+    ) throws {
         if inWindow, timer.isPaused == true {
             return try self.options.show(
                 timer,
@@ -174,7 +185,6 @@ struct ResumeCommand: ParsableCommand {
             : timer.next.map { "; next run: \($0)" } ?? ""
         let result = changesNothing ? "'\(key)' is not paused" : "resumed the schedule of '\(key)'"
         try self.options.show(timer, result + next)
-        if !inWindow { client.noteSkippedTicks(of: key, zone: timer.timeZone) }
     }
 }
 
@@ -193,19 +203,6 @@ extension HoldfastClient {
             ?? "the tick at \(skipped.tick)"
         let text = RelativeTimeFormatter.of(zone: zone).replacingTimestamps(in: ticks)
         Output.error(TerminalSanitizer.sanitize("note: '\(key)' did not run for \(text)"))
-    }
-
-    /// Prints a note if a stop has cut the job's last tick short, and nothing has repeated that tick.
-    func noteInterruptedTick(of job: KeyDocument) {
-        guard job.timeZone != nil, job.last?.cause == .stopped,
-            let tick = try? self.send(EndpointRequest(.tickHistory, job.key)).ticks
-                .last(where: { $0.cause == .stopped && !$0.isManual }),
-            tick.token == job.last?.token
-        else { return }
-        Output.error(
-            TerminalSanitizer.sanitize(
-                "note: the last run of '\(job.key)' was stopped before its end; to repeat it, run "
-                    + "'holdfast run-now \(shell: job.key) --at \(shell: tick.tick)'"))
     }
 
     /// Changes the schedule of `key`, or returns `nil` if `key` is a queue.

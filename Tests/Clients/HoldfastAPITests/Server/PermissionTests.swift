@@ -51,6 +51,7 @@ struct PermissionTests {
         #"POST /v1/keys/k/run-now?arguments=1 {"arguments":["a"]}"#,
         "POST /v1/keys/k/run-now", "POST /v1/keys/k/pause", "POST /v1/keys/k/resume",
         "POST /v1/keys/k/acknowledge", "DELETE /v1/keys/k", #"POST /v1/delete {"keys":["k"]}"#,
+        "POST /v1/window", "DELETE /v1/window",
         "PUT /v1/keys/k/silence?for=1", "DELETE /v1/keys/k/silence", "POST /v1/keys/k/test-alert",
         "POST /v1/locks/l/clear", "POST /v1/locks/l/break?token=1",
         #"PUT /v1/kv/b/k {"text":"a"}"#, "DELETE /v1/kv/b/k", "POST /v1/sequences/s/next",

@@ -185,7 +185,7 @@ enum EncodingSamples {
             .window(.start, request: nonce, at: time),
             .joiningWindow(
                 .declare(JobSpec(command: ["worker"]), request: nonce),
-                SchedulePause(since: time, until: time, note: "")),
+                WindowEntry(pause: SchedulePause(since: time, until: time, note: ""))),
             .lock(.acquire(lockQueueEntry, permits: 512, waits: true)),
             .lock(.acquire(lockQueueEntry, permits: 1, waits: false)),
             .lock(.release(nonce, of: session, at: time)),

@@ -30,6 +30,11 @@ extension EndToEndTests {
                     "\(run) '2024-01-01 04:31'", status: 65, prints: "2024-01-01")
                 try cluster.expectCommand("\(run) '2999-01-01 04:30'", status: 65)
                 try cluster.expectCommand("holdfast run-now plain -- --dry-run", status: 65)
+                try cluster.expectCommand(
+                    "holdfast run-now plain --at '2024-01-01 00:00'", status: 65,
+                    prints: "backfill: true")
+                try cluster.expectCommand(
+                    "holdfast restart plain", status: 65, prints: "--keep-schedule")
             }
         }
 
@@ -42,7 +47,7 @@ extension EndToEndTests {
                 try cluster.hosts[0].configure("access", "{operators: sys}")
                 try cluster.start()
                 try cluster.apply(
-                    "  rooted: {command: [id, -un], user: root, schedule: {cron: '@yearly', timezone: UTC}}"
+                    "  rooted: {command: [id, -un], user: root, schedule: {cron: '@yearly', timezone: UTC, backfill: true}}"
                 )
                 let run = "setpriv --reuid 65533 --regid 65533 --groups 3 holdfast run-now rooted"
                 try cluster.expectCommand("\(run) --at '2024-01-01 00:00'")
@@ -80,8 +85,7 @@ extension EndToEndTests {
                         schedule: {every: 12s}
                       upload:
                         shell: sleep 1; echo $HOLDFAST_HOST >> \(log)
-                        schedule: {every: 12s}
-                        depends_on: dump
+                        schedule: {after: dump}
                     """)
                 try cluster.retryUntilSuccess("test -s log")
                 try cluster.expectCommand(

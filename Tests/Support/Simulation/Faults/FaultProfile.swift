@@ -195,9 +195,9 @@ package enum FaultProfile: String, CaseIterable, Sendable {
             guard seed % 3 != 0 else { return }
             (plan.loss, plan.duplication, plan.delay) = (0.01, 0.02, .milliseconds(10))
             (plan.longDelays, plan.longDelay) = (0.003, .seconds(2))
-            (plan.isolations, plan.maximumCutDuration) = (0.4, .seconds(8))
-            (plan.agentCrashes, plan.guardDisconnections) = (0.7, 0.2)
-            (plan.powerCuts, plan.shutdowns, plan.restartDelay) = (0.3, 0.1, .seconds(20))
+            (plan.isolations, plan.maximumCutDuration) = (0.7, .seconds(8))
+            (plan.agentCrashes, plan.guardDisconnections) = (1.2, 0.3)
+            (plan.powerCuts, plan.shutdowns, plan.restartDelay) = (0.5, 0.2, .seconds(10))
         }
         settings.hostCount = seed % 4 == 0 ? 4 : 3
         settings.lease = .defaults()
@@ -206,10 +206,11 @@ package enum FaultProfile: String, CaseIterable, Sendable {
         // The checks of a template's keys assume that no record is lost.
         settings.hasStoredTemplate = seed % 10 != 7
         settings.hasTwoReleases = seed % 10 == 4
-        (settings.faultPhase, settings.convergencePhase) = (.seconds(120), .seconds(45))
+        settings.faultPhase = .seconds(seed % 10 == 7 ? 100 : 50)
+        settings.convergencePhase = .seconds(seed % 10 == 7 ? 45 : seed % 3 == 0 ? 10 : 25)
         (settings.tombstoneThreshold, settings.tombstoneGCInterval) = (1, .seconds(20))
         if seed % 10 == 7 {
-            (settings.plan.majorityLosses, settings.plan.backups) = (1, 3)
+            (settings.plan.majorityLosses, settings.plan.backups) = (2, 6)
             settings.initialMemberCount = settings.hostCount
         }
         return settings

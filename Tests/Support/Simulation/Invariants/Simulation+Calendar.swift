@@ -18,6 +18,8 @@ struct CalendarCheckerState: Sendable {
         var started: [WallTime: String] = [:]
         /// The time through which a user may have skipped the ticks by name.
         var excusedThrough = WallTime(milliseconds: 0)
+        /// The ticks that deployments have listed as given up.
+        var givenUp: Set<TickSpan> = []
     }
 
     var records: [Key: KeyRecord] = [:]
@@ -46,10 +48,16 @@ extension Simulation {
             self.business.calendar.recentTimes[key, default: [:]][times] = self.now
         }
         let role = Role(of: key)
-        if let role { self.noteCalendars(of: role) }
+        if let role {
+            self.noteCalendars(of: role)
+            if let ticks = record.mark?.givenUp {
+                self.business.calendar.accounts[role]?.givenUp.insert(ticks)
+            }
+        }
         guard !self.isRecovering,
             self.business.calendar.cluster == self.chosenConfiguration?.cluster
         else { return }
+        self.checkEndOfSchedule(of: key, record, after: before)
         if record.token > before.token, record.holder != nil {
             self.checkClaimInWindow(of: key, record)
             self.checkClaimBeforeChange(of: key, record, after: before)
@@ -61,6 +69,30 @@ extension Simulation {
         let specs = records.flatMap { [$0.job?.spec, $0.mark?.target?.spec] }.compactMap(\.self)
         self.business.calendar.accounts[role, default: .init()].calendars.formUnion(
             specs.isEmpty ? [nil] : specs.map { Times($0) })
+    }
+
+    /// Checks that a deployment lists the attempts that it ends, and gives up no earlier tick unasked (I98).
+    private mutating func checkEndOfSchedule(
+        of key: Key, _ record: KeyRecord, after before: KeyRecord
+    ) {
+        guard before.mark?.isPending == true, let mark = record.mark, mark.number == before.fence,
+            mark.attempt.phase.isApplied, let state = before.schedule, before.isScheduled,
+            !before.isSuspendedByName, let row = self.checker.deployments.ledger[mark.number]
+        else { return }
+        for tick in record.isScheduled ? [] : state.pendingTicks {
+            // 'overlap: replace' has stopped this run for a later tick.
+            let isReplaced = state.run?.tick == tick && state.run?.cancellation == .replaced
+            guard mark.givenUp?.covers(tick) != true, !isReplaced else { continue }
+            self.checker.fail(
+                .noTickIsLost, "deployment \(mark.number) ends tick \(tick) of \(key) in silence")
+        }
+        let wasNamed = Role(of: key).flatMap { self.business.suspendedAt[$0] } != nil
+        guard let times = Times(before.job?.spec), times != Times(record.job?.spec), !wasNamed,
+            !mark.isRevert, !row.options.skipsTicks, state.unknownThrough == nil,
+            times.next(after: state.decidedThrough) <= row.startedAt
+        else { return }
+        self.checker.fail(
+            .noTickIsLost, "deployment \(mark.number) gives up a tick of \(key) unasked")
     }
 
     /// Checks that nothing starts in a window, except by name (I100).
@@ -168,6 +200,7 @@ extension Simulation {
         for tick in account.owed.sorted() {
             if account.started[tick] != nil || tick <= account.excusedThrough
                 || records.contains(where: { $0.explains(tick) })
+                || account.givenUp.contains(where: { $0.covers(tick) })
             {
                 account.owed.remove(tick)
             } else if !records.contains(where: { $0.awaits(tick) }) {
@@ -194,4 +227,8 @@ extension KeyRecord {
         return state.pendingTicks.contains(tick)
             || (times.contains(tick) && tick > state.decidedThrough)
     }
+}
+
+extension TickSpan {
+    fileprivate func covers(_ tick: WallTime) -> Bool { self.first <= tick && tick <= self.last }
 }

@@ -16,6 +16,7 @@ extension Simulation {
             self.handle(result, of: request, on: host)
         case (.depart(let departure, _, _), .departure(let outcome)):
             self.finish(departure, outcome, on: host)
+        case (.changeWindow(let change), _): self.didChangeWindow(change, result, on: host)
         case (.reserveAddresses(_, let run), _): self.finishReservation(of: run, result, on: host)
         case (.saveRevision(let key, let revision), .done):
             self.statistics.savedRevisions += 1

@@ -46,17 +46,12 @@ struct BusinessWorkload: Sendable {
         func contains(_ time: WallTime) -> Bool { self.latest(through: time) == time }
     }
 
-    enum WindowCommand: Sendable {
-        case pause(SchedulePause)
-        case stop
-        case close
-    }
-
     /// A command that is repeated until all of its requests have succeeded.
     struct WindowAttempt: Sendable {
-        let command: WindowCommand
+        let command: WindowChange
         var notBefore: VirtualTime
         var agent: InvariantChecker.AgentProcess?
+        /// The requests for the copies, once the entry has changed.
         var requests: [RequestID]?
     }
 

@@ -14,7 +14,7 @@ extension Simulation {
         }
         self.checkCalendar()
         self.stepWindow()
-        guard !self.haveFaultsEnded else { return }
+        guard !self.haveFaultsEnded else { return self.endDrains() }
         let host = self.random.below(self.hosts.count)
         guard self.business.calendar.records[BusinessWorkload.migration]?.job != nil else {
             if self.occurs(60) { self.applyBusiness(self.firstRelease(), isPlain: true, on: host) }
@@ -22,8 +22,15 @@ extension Simulation {
         }
         let isPatient = self.settings.seed % 7 < 5
         let isQuiet = self.checker.deployments.ledger.rows.allSatisfy(\.isSettled)
-        if isQuiet || !isPatient, self.occurs(9) { self.deployBusiness(on: host) }
-        if self.occurs(9) { self.operateBusiness(on: host) }
+        if isQuiet || !isPatient, self.occurs(18) { self.deployBusiness(on: host) }
+        if self.occurs(15) { self.operateBusiness(on: host) }
+    }
+
+    private mutating func endDrains() {
+        for name in self.names where self.chosenHost(name)?.drain != nil && self.random.chance(0.25)
+        {
+            self.request(.drain(name, nil), on: self.random.below(self.hosts.count))
+        }
     }
 
     // MARK: Releases
@@ -58,7 +65,7 @@ extension Simulation {
     private mutating func drawTimes(of role: Role) -> Times {
         role == .sync
             ? Times(seconds: self.random.pick([2, 5, 10]), offset: 0)
-            : Times(seconds: self.random.pick([10, 20, 40]), offset: self.random.pick([0, 0, 5]))
+            : Times(seconds: self.random.pick([10, 10, 20]), offset: self.random.pick([0, 0, 5]))
     }
 
     private mutating func firstRelease() -> [Key: JobSpec] {
@@ -116,6 +123,7 @@ extension Simulation {
     private mutating func businessOptions(_ kind: Deployment.Kind) -> Deployment.Options {
         var options = Deployment.Options(kind)
         options.minimumHealthyTime = .seconds(1)
+        options.skipsTicks = self.random.chance(0.4)
         return options
     }
 
@@ -189,10 +197,7 @@ extension Simulation {
         guard self.settings.hasBusiness, self.violation == nil, self.hasQuorum,
             self.awaitDeployments()
         else { return }
-        for name in self.names where self.chosenHost(name)?.drain != nil {
-            self.request(.drain(name, nil), on: 0)
-        }
-        if !self.run(within: .seconds(30), until: { $0.business.window.openedAt == nil }) {
+        if !self.run(within: .seconds(120), until: { $0.business.window.openedAt == nil }) {
             self.checker.fail(.windowKeepsOwnState, "the window cannot be closed")
         }
         self.run(for: .seconds(10))

@@ -237,6 +237,8 @@ extension Simulation {
         switch result {
         case .deployment(.staged(let row, _), _): row.summary
         case .deployment(.refused(.conflict(let key, _)), _): "\(key) has changed"
+        case .deployment(.refused(.waitingTicks(let key, _, let ticks)), _):
+            "\(key) waits for \(ticks)"
         default: "\(result)"
         }
     }

@@ -361,10 +361,14 @@ extension Simulation {
     private func isBlocked(_ task: QueuedTask, in queue: Key) -> Bool {
         !task.dependencies.isEmpty
             && task.dependencies.allSatisfy { dependency in
-                let entry = QueuedTaskID(dependency.id, in: queue).flatMap {
-                    self.chosenEntry($0.entry)
+                guard let id = QueuedTaskID(dependency.id, in: queue)?.entry,
+                    let entry = self.chosenEntry(id), entry.token > dependency.token
+                else { return true }
+                // C28: a tombstone that was collected before the task arrived proves no success.
+                let isCollected = self.hosts.allSatisfy {
+                    $0.disk.durable.registers[id.register] == nil
                 }
-                guard let entry, entry.token > dependency.token else { return true }
+                guard !isCollected else { return true }
                 return entry.task?.phase != .done && entry.deletionCause != .until
             }
     }
