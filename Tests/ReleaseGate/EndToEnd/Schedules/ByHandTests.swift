@@ -111,7 +111,7 @@ extension EndToEndTests {
                 try cluster.hosts[0].restartAgent()
                 try cluster.waitUntilServing()
                 try cluster.expectCommand("holdfast status; true", prints: "maintenance")
-                try cluster.expectCommand("holdfast timers | grep '^new .*paused'")
+                try cluster.expectCommand("holdfast timers | grep '^new .*stopped'")
                 try cluster.expectCommand("holdfast start '*'", prints: "old")
                 try cluster.expectCommand("holdfast resume '*'", prints: "broken")
                 try cluster.retryUntilSuccess(

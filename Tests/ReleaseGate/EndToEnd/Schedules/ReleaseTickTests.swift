@@ -44,7 +44,8 @@ extension EndToEndTests {
                     Self.release("b", job, "--skip-ticks"), prints: "a does not run its")
                 try cluster.expectCommand("holdfast events | grep 'has given up its'")
                 try cluster.expectCommand(
-                    "holdfast queue add q -- touch \(cluster.scratch.path)/runs", at: other)
+                    "holdfast queue add q --create -- touch \(cluster.scratch.path)/runs", at: other
+                )
                 try cluster.expectCommand("sleep 4.5; test ! -e runs")
                 try cluster.expectCommand(
                     "holdfast start '*'", at: other, prints: "'b' will not run its")
