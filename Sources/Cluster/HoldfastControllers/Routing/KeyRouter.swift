@@ -167,8 +167,11 @@ package struct KeyRouter: Sendable {
         if let guardRuns {
             self.ports.adopt(
                 guardRuns.filter {
-                    let record = cache.keys[$0]?.record
-                    return record?.job?.spec.port != nil || record?.token != $1
+                    // A run can outlive the definition that gave it a port.
+                    guard let record = cache.keys[$0]?.record, let job = record.job,
+                        record.token == $1, record.holder?.generation == job.generation
+                    else { return true }
+                    return job.spec.port != nil
                 })
             self.changeAll()
         }

@@ -1,7 +1,7 @@
 package import HoldfastCore
 package import HoldfastRecords
 
-/// What the close of a maintenance window has freed, and which work it has cost (C40).
+/// The jobs that the close of a maintenance window has freed, and the ticks that the window has cost (C40).
 package struct WindowClosure: Equatable, Sendable {
     /// The jobs that the window had paused or stopped, each after its dependencies.
     package private(set) var jobs: [Key] = []

@@ -94,7 +94,7 @@ extension Node {
                 .resume(
                     request: nonce, at: now, isTimeConfirmed: self.clock.isConfirmed(at: self.now)))
         }
-        // C40: whoever creates a queue for its first task has just read the window.
+        // C40: the agent that creates a queue for its first task has just read the window.
         if case .run(let spec) = change, spec.kind == .queue {
             let window = WindowEntry(in: self.learner.entries[WindowEntry.id]?.record)
             if window.isOpen(at: self.wall) { keyChange = .joiningWindow(keyChange, window) }

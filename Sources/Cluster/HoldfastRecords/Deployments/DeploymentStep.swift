@@ -50,13 +50,13 @@ package struct DeploymentStep: Hashable, Sendable {
         package init() {}
     }
 
-    /// What a promotion needs to know about ticks, a deleted job and the maintenance window.
+    /// The facts that a promotion needs about ticks, a deleted job and the maintenance window.
     package struct LocalFacts: Hashable, Sendable {
         /// The time after which new ticks count, if that is not the present (C47).
         package var cutOver: WallTime?
         /// The undecided ticks that the change gives up (C47).
         package var givenUp: TickSpan?
-        /// What the deletion has saved, if a rollback creates the job again (C37).
+        /// The state that the deletion has saved, if a rollback creates the job again (C37).
         package var savedState: SavedJobState?
         package var window: WindowReading?
 

@@ -15,7 +15,7 @@ package struct JobRevision: Hashable, Sendable {
     package var isComplete = false
     /// When the job was deleted in this revision, and the rollback point that the deletion has left.
     package var deletion: RollbackPoint?
-    /// What the job had at that deletion.
+    /// The state of the job at that deletion.
     package var savedState = SavedJobState()
     /// The deployment that has pruned the job under 1.0.0-rc2, or 0.
     package var prunedBy: UInt64 = 0

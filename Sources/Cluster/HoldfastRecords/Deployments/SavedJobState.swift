@@ -1,6 +1,6 @@
 package import HoldfastCore
 
-/// What a deletion keeps of a job's record, so that a rollback restores the job as it was (C37).
+/// The part of a job's record that its deletion keeps, so that a rollback restores the job as it was (C37).
 package struct SavedJobState: Hashable, Sendable {
     /// The pause that a user has given the job by its name.
     var pause: SchedulePause?

@@ -1,6 +1,6 @@
 package import HoldfastCore
 
-/// What a host knows about the other jobs and hosts, for the rules that look beyond one record.
+/// A host's knowledge of the other jobs and hosts, for the rules that look beyond one record.
 package protocol JobLookup: ~Copyable {
     func knownRecord(of key: Key) -> KeyRecord?
     /// Returns the calendar of a scheduled job, or `nil` if this host cannot compute it.

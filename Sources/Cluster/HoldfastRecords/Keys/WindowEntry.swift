@@ -57,7 +57,7 @@ package struct WindowEntry: StoredRecord, Hashable, Sendable {
 
 /// The window as a quorum has returned it, for a job that a deployment is about to start (C40).
 ///
-/// Whoever changes the entry then changes the `lastRequest` of each such job, which voids the reading.
+/// A command that changes the entry then changes the `lastRequest` of each such job, which voids the reading.
 package struct WindowReading: Hashable, Sendable {
     package let entry: WindowEntry
     /// The job's `lastRequest` from before the read.

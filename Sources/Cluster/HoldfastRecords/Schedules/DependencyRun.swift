@@ -16,7 +16,7 @@ package struct DependentTick: Hashable, Sendable {
     }
 }
 
-/// What a scheduled dependency has done for one tick of its dependent (C17).
+/// The work of a scheduled dependency for one tick of its dependent (C17).
 package struct DependencyRun: Hashable, Sendable {
     package enum State: Hashable, Sendable {
         case unfinished
@@ -38,7 +38,7 @@ extension KeyRecord {
     ///
     /// A run counts if it has no arguments, and its `HOLDFAST_TICK` lies between this job's latest ticks
     /// before the dependent's tick and before its next one. Only the first of those ticks and manual runs
-    /// prolong the wait, because a frequent dependency would otherwise do so for ever.
+    /// prolong the wait, because a frequent dependency would otherwise do so indefinitely.
     package func dependencyRun(for tick: DependentTick, _ calendar: TickCalendar?) -> DependencyRun
     {
         guard let state = self.schedule, let calendar,

@@ -20,6 +20,8 @@ struct CalendarCheckerState: Sendable {
         var excusedThrough = WallTime(milliseconds: 0)
         /// The ticks that deployments have listed as given up.
         var givenUp: Set<TickSpan> = []
+        /// Whether a recovery has brought back a deleted job beside its successor, which both may run.
+        var hasTwins = false
     }
 
     var records: [Key: KeyRecord] = [:]
@@ -66,6 +68,9 @@ extension Simulation {
 
     private mutating func noteCalendars(of role: Role) {
         let records = role.keys.compactMap { self.business.calendar.records[$0] }
+        if records.count(where: { $0.job != nil }) > 1, self.chosenConfiguration?.origin != nil {
+            self.business.calendar.accounts[role, default: .init()].hasTwins = true
+        }
         let specs = records.flatMap { [$0.job?.spec, $0.mark?.target?.spec] }.compactMap(\.self)
         self.business.calendar.accounts[role, default: .init()].calendars.formUnion(
             specs.isEmpty ? [nil] : specs.map { Times($0) })
@@ -128,7 +133,8 @@ extension Simulation {
         self.statistics.ticks += 1
         let other = self.business.calendar.accounts[role, default: .init()].started.updateValue(
             name.key, forKey: id.tick)
-        guard let other, other != name.key else { return }
+        guard let other, other != name.key, self.business.calendar.accounts[role]?.hasTwins == false
+        else { return }
         self.checker.fail(.tickHasOneName, "\(name) runs tick \(id.tick), as \(other) has")
     }
 

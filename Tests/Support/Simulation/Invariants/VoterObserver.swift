@@ -245,8 +245,10 @@ struct VoterObserver: Sendable {
     ) {
         for host in checker.names {
             let row = acceptor.read(.session(of: host)).accepted
-            guard tracker.record(of: host) != row.flatMap({ try? SessionRecord(bytes: $0.value) })
-            else { continue }
+            let stored = row.flatMap { try? SessionRecord(bytes: $0.value) }
+            // An agent halts in the step in which it finds a session that only a later release can read (P20).
+            let isUnreadable = row != nil && stored == nil
+            guard tracker.record(of: host) != stored, !isUnreadable else { continue }
             checker.fail(
                 .trackerMatchesAcceptor,
                 "the lease tracker of \(step.host) has another session of \(host) than its acceptor"
