@@ -169,6 +169,9 @@ def schedules():
     call("POST", "/v1/keys/{key}/pause", "yearly", for_=60, note="maintenance")
     call("GET", "/v1/timers")
     call("POST", "/v1/keys/{key}/resume", "yearly")
+    call("POST", "/v1/window", for_=60, note="maintenance")
+    call("POST", "/v1/keys/{key}/pause", "yearly", window=True)
+    call("DELETE", "/v1/window")
     call("GET", "/v1/audit")
 
 

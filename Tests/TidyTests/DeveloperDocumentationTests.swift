@@ -74,7 +74,7 @@ struct DeveloperDocumentationTests {
     /// Searching all sources takes half a second. A time zone rule such as `M3.5.0` does not count
     /// as a citation.
     private static func citedRules(in text: String) throws -> Set<String> {
-        let word = try NSRegularExpression(pattern: #"\b[PMDSGCINXRV]\d{1,2}\b(?!\.\d)"#)
+        let word = try NSRegularExpression(pattern: #"\b[PMDSGCINXRV]1?\d{1,2}\b(?!\.\d)"#)
         let whole = NSRange(text.startIndex..., in: text)
         return Set(
             word.matches(in: text, range: whole).compactMap { match in

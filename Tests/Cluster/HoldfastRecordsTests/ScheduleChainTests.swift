@@ -3,7 +3,9 @@ import HoldfastCore
 import HoldfastRecords
 import Testing
 
-/// Two jobs, `dump` and `upload`, which depends on it. Times are in seconds.
+/// Two jobs, `dump` and `upload`, which depends on it.
+///
+/// Times are in seconds.
 private struct Chain: JobLookup {
     let dump: Key
     let upload: Key

@@ -12,7 +12,8 @@ extension KeyDocument {
     /// only once.
     package var reasonAfterFailure: String? {
         guard self.last?.failed == true else { return nil }
-        if self.reason?.hasSuffix(Self.loopReason) == true { return Self.loopReason }
+        // Only `reason` tells whether such a job was given up as a loop, or at its restart limit.
+        if self.waitCause == .restartLimit, self.last?.code == 0 { return nil }
         return [.backoff: Self.backoffReason, .restartLimit: Self.restartLimitReason][
             self.waitCause]
     }
